@@ -3,8 +3,9 @@ import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
 import { StringDecoder } from "node:string_decoder";
 import { whyUnreadable } from "../../input/unreadable.ts";
+import type { BackupEntry } from "../../proposals/backup/take.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { Key, KeyState, LeaseId } from "../../protocol/types.ts";
+import type { LeaseId } from "../../protocol/types.ts";
 import { keyFromJson, valueFromJson } from "../http/json.ts";
 import { type End, type EntryLine, type FloorLine, FORMAT, type Head } from "./write.ts";
 
@@ -15,8 +16,6 @@ export type Backup = {
   /** No key that was forgotten had a higher version. null: the cluster forgets nothing. */
   readonly floor: number | null;
 };
-/** The key, its state, and how long its lease lasts; 0 without one, or if the lease has ended. */
-export type Entry = readonly [Key, KeyState, number];
 /** A file's path, or a stream that can be read several times, with its name for messages. */
 export type Source = string | { readonly name: string; readonly read: () => AsyncIterable<Uint8Array> };
 
@@ -38,7 +37,7 @@ export async function checkBackup(source: Source): Promise<Backup> {
  *
  * @throws EpoxyError badRequest when it is damaged or no backup
  */
-export async function* entriesOf(source: Source): AsyncGenerator<Entry, Backup> {
+export async function* entriesOf(source: Source): AsyncGenerator<BackupEntry, Backup> {
   const { name, read } = typeof source === "string" ? { name: source, read: () => createReadStream(source) } : source;
   const reader = createReader(name);
   try {
@@ -54,7 +53,7 @@ export async function* entriesOf(source: Source): AsyncGenerator<Entry, Backup> 
  * For a stream that can be read only once. `take` gets one piece after the other, and returns the entries that are complete with it. `end`
  * checks the whole. Both throw EpoxyError badRequest.
  */
-export function createReader(name: string): { take(chunk: Uint8Array): readonly Entry[]; end(): Backup } {
+export function createReader(name: string): { take(chunk: Uint8Array): readonly BackupEntry[]; end(): Backup } {
   const hash = createHash("sha256");
   const decoder = new StringDecoder("utf8");
   let rest = "";
@@ -63,7 +62,7 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
   let floor: number | null = null;
   let entries = 0;
   let number = 0;
-  function takeLine(line: string): readonly Entry[] {
+  function takeLine(line: string): readonly BackupEntry[] {
     number++;
     if (end !== null) throw damaged(name, `something follows its end, in line ${number}`);
     if (number === 1) refusePacked(name, line);
@@ -113,7 +112,7 @@ function refusePacked(name: string, line: string): void {
   throw new EpoxyError("badRequest", `${name} is compressed. Decompress it: ${program} -dc ${file} | epoxy restore - --redis URL`);
 }
 
-function entryOf(file: string, { key, value, version, lease }: EntryLine, number: number): Entry {
+function entryOf(file: string, { key, value, version, lease }: EntryLine, number: number): BackupEntry {
   if (!Number.isSafeInteger(version) || version < 0) throw damaged(file, `line ${number} has no version`);
   const state = { value: valueFromJson(value, `line ${number}`), version };
   if (lease === undefined) return [keyFromJson(key, `line ${number}`), state, 0];

@@ -8,12 +8,7 @@
  */
 import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
-import { isCopying, MEMBERS_KEY } from "../../proposals/core/context.ts";
-import type { Store } from "../../proposals/ports.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
-import { decodeMembers } from "../../protocol/members.ts";
-import type { Key, KeyState } from "../../protocol/types.ts";
-import { changeBytes, countNext, FIRST_AT_ONCE } from "../at-once.ts";
+import { type BackupEntry, type BackupSource, takeBackup } from "../../proposals/backup/take.ts";
 import { type JsonBytes, keyToJson, valueToJson } from "../http/json.ts";
 
 /** The newest format, of a cluster that forgets deleted keys. Format 2 has no floor, and format 1 no leases, as a cluster of format 1. */
@@ -44,19 +39,9 @@ export type End = { readonly end: { readonly entries: number; readonly keys: num
 /** Lines are joined until they have this many characters. */
 const CHUNK_LENGTH = 64 * 1024;
 
-/**
- * @throws EpoxyError overloaded when changes are dropped before they are copied; notReady when this replica throws its data away while it
- * is read (RECONFIGURE step 10b)
- */
-export async function* backupLines(
-  store: Pick<Store, "stateNames" | "read" | "changes" | "lastChange">,
-  head: Head,
-): AsyncGenerator<Buffer> {
+/** @throws as `takeBackup` */
+export async function* backupLines(store: BackupSource, head: Head): AsyncGenerator<Buffer> {
   const hash = createHash("sha256");
-  let entries = 0;
-  let found = 0;
-  let keysAtOnce = FIRST_AT_ONCE;
-  let changesAtOnce = FIRST_AT_ONCE;
   async function* take(lines: readonly object[]): AsyncGenerator<Buffer> {
     let text = "";
     for (const [i, line] of lines.entries()) {
@@ -70,82 +55,21 @@ export async function* backupLines(
       await setImmediate();
     }
   }
-  // Taken before the first page, so that what is executed while a page is read follows as a change.
-  let position = await store.lastChange();
-  const copiedIn = await epochOfCopy(store);
-  if (copiedIn === null) throw thrownAway();
+  const pages = takeBackup(store, head.epoxyBackup === FORMAT);
+  // Before the head, so that a replica without data is refused before its answer begins.
+  let page = await pages.next();
   yield* take([head]);
-  for (let after: string | null = null, isLast = false; !isLast; ) {
-    const limit = keysAtOnce;
-    const names: string[] = await store.stateNames({ prefix: "k", after, limit });
-    const keys = names.map((name) => name.slice(1) as Key).filter((key) => key !== "");
-    const states = await store.read("value", keys);
-    const page = await entriesOf(
-      store,
-      keys.map((key, i) => [key, states[i] ?? null]),
-    );
-    entries += page.length;
-    found += page.length;
-    yield* take(page);
-    keysAtOnce = countNext(states.map((state) => state?.value?.length ?? 0));
-    after = names.at(-1) ?? null;
-    isLast = names.length < limit;
-    // The store keeps a limited number of changes, so they are copied after each page. The file has the keys as of the last change in it.
-    for (const newest = await store.lastChange(); position !== newest; ) {
-      const changes = await changesAfter(store, { position, newest, copiedIn, limit: changesAtOnce });
-      const writes = changes.flatMap(({ change }) => change.writes);
-      const lines = await entriesOf(
-        store,
-        writes.flatMap((write) => (write.kind === "value" && write.id !== "" ? [[write.id as Key, write.record] as const] : [])),
-      );
-      entries += lines.length;
-      yield* take(lines);
-      changesAtOnce = countNext(changes.map(({ change }) => changeBytes(change)));
-      position = changes.at(-1)?.position ?? newest;
-    }
+  let entries = 0;
+  for (; page.done !== true; page = await pages.next()) {
+    entries += page.value.length;
+    yield* take(page.value.map(lineOf));
   }
-  if (head.epoxyBackup === FORMAT) {
-    const [members] = await store.read("value", [MEMBERS_KEY]);
-    const floor = members?.value == null ? 0 : (decodeMembers(members.value).forgetting?.floor ?? 0);
-    yield* take([{ floor } satisfies FloorLine]);
-  }
-  if ((await epochOfCopy(store)) !== copiedIn) throw thrownAway();
-  yield Buffer.from(`${JSON.stringify({ end: { entries, keys: found, sha256: hash.digest("hex") } } satisfies End)}\n`);
+  const { keys, floor } = page.value;
+  if (head.epoxyBackup === FORMAT) yield* take([{ floor } satisfies FloorLine]);
+  yield Buffer.from(`${JSON.stringify({ end: { entries, keys, sha256: hash.digest("hex") } } satisfies End)}\n`);
 }
 
-/** The epoch in which this replica's data was copied: a later copy has another one. null while no copy is complete. */
-async function epochOfCopy(store: Pick<Store, "read">): Promise<number | null> {
-  const [ends] = await store.read("ends", [""]);
-  const [replica] = await store.read("replica", [""]);
-  return isCopying(replica) ? null : (ends?.copiedIn ?? 0);
-}
-
-function thrownAway(): EpoxyError {
-  return new EpoxyError("notReady", "this datacenter copies all its data again: ask another datacenter");
-}
-
-type Following = { readonly position: string; readonly newest: string; readonly copiedIn: number; readonly limit: number };
-
-/** The changes after `position`, at most one page, and none after `newest`. */
-async function changesAfter(store: Pick<Store, "changes" | "read">, { position, newest, copiedIn, limit }: Following) {
-  const page = await store.changes(position, limit);
-  if (page === null && (await epochOfCopy(store)) !== copiedIn) throw thrownAway();
-  if (page === null)
-    throw new EpoxyError(
-      "overloaded",
-      "more was written during this backup than the datacenter keeps: try again when less is written, or ask another datacenter",
-    );
-  const end = page.changes.findIndex((each) => each.position === newest);
-  return end === -1 ? page.changes : page.changes.slice(0, end + 1);
-}
-
-async function entriesOf(store: Pick<Store, "read">, states: readonly (readonly [Key, KeyState | null])[]): Promise<EntryLine[]> {
-  const leases = [...new Set(states.flatMap(([, state]) => state?.lease ?? []))];
-  const found = leases.length === 0 ? [] : await store.read("lease", leases);
-  return states.flatMap(([key, state]) => {
-    if (state === null) return [];
-    const line = { key: keyToJson(key), value: valueToJson(state.value), version: state.version };
-    const { lease } = state;
-    return lease === undefined ? line : { ...line, lease: { id: lease, ttlMs: found[leases.indexOf(lease)]?.ttlMs ?? 0 } };
-  });
+function lineOf([key, { value, version, lease }, ttlMs]: BackupEntry): EntryLine {
+  const line = { key: keyToJson(key), value: valueToJson(value), version };
+  return lease === undefined ? line : { ...line, lease: { id: lease, ttlMs } };
 }

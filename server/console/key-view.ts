@@ -1,4 +1,6 @@
 /** The console's data for one key: its value, its last versions, and the instances that touched it, with their dependencies. */
+
+import { changeBytes, countNext, FIRST_AT_ONCE, sumOf } from "../../proposals/core/at-once.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { hasDep } from "../../protocol/deps.ts";
 import { instanceName, slotOf } from "../../protocol/ids.ts";
@@ -6,7 +8,6 @@ import { limits } from "../../protocol/limits.ts";
 import type { Command, InstanceId, InstanceRecord, Key, LeaseId } from "../../protocol/types.ts";
 import { earlierFirst } from "../../protocol/value.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { changeBytes, countNext, FIRST_AT_ONCE, sumOf } from "../at-once.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type JsonBytes, keyToJson, valueToJson } from "../http/json.ts";
 

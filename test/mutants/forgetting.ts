@@ -105,7 +105,7 @@ export const forgetting: readonly Mutant[] = [
   mutant(
     "F",
     "a backup has no floor",
-    "server/backup/write.ts",
+    "proposals/backup/take.ts",
     "(decodeMembers(members.value).forgetting?.floor ?? 0)",
     "decodeMembers(members.value).nextId * 0",
     "server/backup: FORGETTING 10",
@@ -115,11 +115,15 @@ export const forgetting: readonly Mutant[] = [
     name: "a backup has the floor of its beginning",
     edits: [
       {
-        file: "server/backup/write.ts",
+        file: "proposals/backup/take.ts",
         from: "let position = await store.lastChange();",
         to: 'let position = await store.lastChange();\n  const [members] = await store.read("value", [MEMBERS_KEY]);',
       },
-      { file: "server/backup/write.ts", from: '    const [members] = await store.read("value", [MEMBERS_KEY]);\n', to: "" },
+      {
+        file: "proposals/backup/take.ts",
+        from: '  const [members] = await store.read("value", [MEMBERS_KEY]);\n  const floor',
+        to: "  const floor",
+      },
     ],
     tests: [testRef("server/backup: FORGETTING 10")],
   },

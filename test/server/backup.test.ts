@@ -65,7 +65,7 @@ describe("a backup", () => {
     for (let i = 0; i < count; i++) await write(store, { [`k${i}`]: "old" });
     await write(store, { "k-gone": "x" });
     await write(store, { "k-gone": null });
-    await write(store, { "": "the members" });
+    await write(store, { "": `${Buffer.from(encodeMembers(noMembers))}` });
     let text = "";
     let pages = 0;
     for await (const lines of backupLines(store, head)) {
@@ -219,6 +219,17 @@ describe("a backup", () => {
     assert.equal((await restored.read("value", [""]))[0]?.note, 9);
     writeFileSync(forgetting, text.replace('"floor":9', '"floor":8'));
     await assert.rejects(checkBackup(forgetting), /checksum/);
+  });
+
+  test("FORGETTING 10: a backup that began without a floor is not completed once keys may have been forgotten", async () => {
+    const store = newStore();
+    await write(store, { k: "v" });
+    const lines = backupLines(store, head);
+    await lines.next();
+    await write(store, { "": `${Buffer.from(encodeMembers({ ...noMembers, forgetting: { day: 2, hour: 1, floor: 4 } }))}` });
+    await assert.rejects(async () => {
+      for await (const piece of lines) assert.doesNotMatch(`${piece}`, /"end"/);
+    }, /began to forget deleted keys during this backup/);
   });
 
   test("a Redis that would not keep what is restored is left empty", async (t) => {

@@ -1,7 +1,8 @@
 /** How many records to read at once when their sizes are not known. One large read takes memory and delays others on the connection. */
-import { writeBytes } from "../proposals/core/state-names.ts";
-import { limits } from "../protocol/limits.ts";
-import type { Change } from "../protocol/types.ts";
+
+import { limits } from "../../protocol/limits.ts";
+import type { Change } from "../../protocol/types.ts";
+import { writeBytes } from "./state-names.ts";
 
 /** For the first read, before any size is known. */
 export const FIRST_AT_ONCE = 8;
