@@ -1,4 +1,5 @@
 /** A whole cluster: formed by its own means, with somebody who changes its members, and hands to break it. */
+import type { MemoryDisk } from "../proposals/store/memory.ts";
 import { createUnencodedSealing, sealing as encodedSealing } from "../proposals/store/sealing.ts";
 import { type Desired, type Driver, startDriver } from "./driver.ts";
 import { createNetwork, type Network, type NetworkDeps, REGIONS } from "./network.ts";
@@ -17,6 +18,8 @@ export type ClusterOptions = {
   readonly haste: number;
   /** Bytes a millisecond, of which each datacenter's line has one; null: no bound. */
   readonly lines: readonly (number | null)[];
+  /** What a restore has filled, with encoded records. */
+  readonly firstDisk?: MemoryDisk;
   readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & { siteOpened(site: Site): void };
 };
 
@@ -74,6 +77,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     addSite() {
       const sealing = options.encodes ? encodedSealing : createUnencodedSealing();
       const site = createSite({ number: sites.length + 1, region: dice.between(0, REGIONS - 1), sealing, rate: drawRate(rateDice) });
+      if (sites.length === 0 && options.firstDisk !== undefined) site.disk = options.firstDisk;
       sites.push(site);
       network.narrow(site, lineDice.pick(options.lines));
       options.watch.siteOpened(site);

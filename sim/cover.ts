@@ -29,6 +29,7 @@ const GROUPS = {
   payload: ["of one caller", "of several", "with an idempotency key"],
   "idempotency key": ["asked again", "several instances", "lapsed", "row", "row dropped", "names its hour", "hour over"],
   "deleted key": ["day", "forgotten"],
+  backup: ["taken at rest", "taken while keys changed", "restored", "restored with a floor"],
   lease: ["granted", "renewed", "lost", "died", "ended by its holder", "lock taken"],
   answer: ["nack", "frozen", "staleEpoch", "notVoting", "committed", "settled", "refused", "closeNack"],
 } as const;

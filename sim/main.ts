@@ -4,6 +4,7 @@
  *   --from S       the first of them; default 1  --operations N  in place of what the seed draws
  *   --trace        prints what happened in each --narrow        lines have a bound in each, not in a quarter of them
  *   --forgetting   deleted keys are forgotten in each, not in a third of them
+ *   --leases       each has holders of leases, not four in five
  */
 import { readOptions } from "../scripts/options.mjs";
 import { addCounts, tellCover } from "./cover.ts";
@@ -17,6 +18,7 @@ const values = readOptions(import.meta.url, {
   operations: { type: "string" },
   trace: { type: "boolean", default: false },
   narrow: { type: "boolean", default: false },
+  leases: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
 });
 const [count, from] = [Number(values.seeds), Number(values.from)];
@@ -24,6 +26,7 @@ const fixed = {
   replicas: values.replicas === undefined ? undefined : Number(values.replicas),
   operations: values.operations === undefined ? undefined : Number(values.operations),
   narrow: values.narrow || undefined,
+  leases: values.leases || undefined,
   forgetting: values.forgetting || undefined,
 };
 

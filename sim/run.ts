@@ -2,8 +2,10 @@
 
 import { thresholds } from "../protocol/quorum.ts";
 import type { Key } from "../protocol/types.ts";
+import { type Backup, judgeRestore, startBackups } from "./backups.ts";
 import { type Clients, startClients, type Workload } from "./clients.ts";
 import { type Cluster, createCluster } from "./cluster.ts";
+import { startDays } from "./days.ts";
 import type { Driver } from "./driver.ts";
 import { type Faults, startFaults } from "./faults.ts";
 import type { Ask, Operation } from "./history.ts";
@@ -29,6 +31,7 @@ export type RunOptions = {
   readonly replicas?: number | undefined;
   readonly operations?: number | undefined;
   readonly narrow?: boolean | undefined;
+  readonly leases?: boolean | undefined;
   readonly forgetting?: boolean | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
@@ -67,6 +70,8 @@ export type Plan = {
 
 /** Longest time under faults. */
 const FAULTY_MS = 20_000;
+/** Shortest time of work where deleted keys are forgotten: enough for some days. */
+const FORGETTING_MS = 8_000;
 /** I19: once faults have stopped, no instance is open for longer. */
 const SETTLE_MS = 30_000;
 /** A change of the members has this long: a newcomer asks each source that is lost three times, for 10 s each. */
@@ -96,7 +101,11 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   });
   const upgrade = planUpgrade(world, plan.workload.forgetting);
   try {
-    await runUntil(world, story({ world, cluster, observer, plan, history, upgrade })).catch(onRejection);
+    const backup = await runUntil(world, story({ world, cluster, observer, plan, history, upgrade }));
+    upgrade.end();
+    if (backup !== null && world.violation === null) await judgeRestore(world, backup);
+  } catch (error) {
+    onRejection(error);
   } finally {
     process.off("unhandledRejection", onRejection);
     untune();
@@ -128,15 +137,15 @@ function drawPlan(all: Dice, { operations = 200, narrow, ...given }: RunOptions)
   const isNarrow = narrow ?? drawn;
   const quiet = dice.chance(0.1);
   const clients = dice.between(4, 24);
-  const workMs = dice.pick([1_000, 3_000, 6_000, 12_000]);
-  const reconfigurations = dice.chance(0.5) ? dice.between(1, 4) : 0;
-  const losses = dice.chance(0.25) ? dice.between(1, 2) : 0;
-  const holderDice = all.fork("plan of holders");
   const dayDice = all.fork("plan of days");
   const forgets = dayDice.chance(0.3);
   const forgetting = given.forgetting ?? forgets;
+  const workMs = Math.max(dice.pick([1_000, 3_000, 6_000, 12_000]), forgetting ? FORGETTING_MS : 0);
+  const reconfigurations = dice.chance(0.5) ? dice.between(1, 4) : 0;
+  const losses = dice.chance(0.25) ? dice.between(1, 2) : 0;
+  const holderDice = all.fork("plan of holders");
   return {
-    holders: holderDice.chance(0.8) ? holderDice.between(2, 6) : 0,
+    holders: holderDice.chance(0.8) || given.leases === true ? holderDice.between(2, 6) : 0,
     servers: dice.chance(0.25) ? 2 : 1,
     worker: dice.chance(0.2),
     encodes: dice.chance(0.1),
@@ -157,7 +166,7 @@ function drawPlan(all: Dice, { operations = 200, narrow, ...given }: RunOptions)
       reconfigurations,
       losses,
       membersEveryMs: workMs / (reconfigurations + losses + 1),
-      hours: Math.max(dice.chance(0.3) ? dice.between(4, 23) : 0, forgetting ? dayDice.between(12, 23) : 0),
+      hours: Math.max(dice.chance(0.3) ? dice.between(4, 23) : 0, forgetting && dayDice.chance(0.5) ? dayDice.between(4, 23) : 0),
     },
   };
 }
@@ -171,9 +180,13 @@ type Story = {
   readonly upgrade: Upgrade;
 };
 
-async function story({ world, cluster, observer, plan, history, upgrade }: Story): Promise<void> {
+/** @returns the last backup that was taken */
+async function story({ world, cluster, observer, plan, history, upgrade }: Story): Promise<Backup | null> {
   cluster.weather = drawForming(world.dice.fork("forming"));
-  if (!(await cluster.form())) return violate(world, "I19", "the cluster did not form");
+  if (!(await cluster.form())) {
+    violate(world, "I19", "the cluster did not form");
+    return null;
+  }
   upgrade.begin(cluster);
   const faulty = plan.faults.everyMs > 0;
   cluster.weather = CALM;
@@ -181,6 +194,8 @@ async function story({ world, cluster, observer, plan, history, upgrade }: Story
   const trouble = startFaults({ world, cluster, ledger: observer.ledger, faults: plan.faults });
   const clients = startClients({ world, sites: () => cluster.sites, workload: plan.workload, history });
   const letHoldersDie = startHolders({ world, sites: () => cluster.sites, trust: observer.ledger.trust, count: plan.holders });
+  const days = plan.workload.forgetting ? startDays({ world, sites: () => cluster.sites, ledger: observer.ledger, clients }) : null;
+  const lastBackup = startBackups(world, observer.ledger);
   const endMs = world.schedule.nowMs() + FAULTY_MS;
   while (!clients.isDone() && world.violation === null && world.schedule.nowMs() < endMs) {
     await pause(world, 250);
@@ -188,12 +203,13 @@ async function story({ world, cluster, observer, plan, history, upgrade }: Story
     if (faulty) for (const site of cluster.sites) if (world.dice.chance(0.2)) cluster.boot(site);
   }
   clients.stop();
+  days?.stop();
   letHoldersDie();
   cluster.weather = CALM;
   trouble.stop();
   observer.ledger.calmSinceMs = world.schedule.nowMs();
   world.trace.line([], () => "all faults end");
-  await settle(world, cluster, observer, () => clients.isDone() && upgrade.isDone());
+  await settle(world, cluster, observer, () => clients.isDone() && upgrade.isDone() && days?.isDone() !== false);
   await leasesGo(world, cluster, observer);
   const voting = cluster.sites.filter((site) => !site.lost && cluster.desired.wanted.get(site.number)?.voter === true);
   await askAll(world, voting, clients, plan);
@@ -201,6 +217,7 @@ async function story({ world, cluster, observer, plan, history, upgrade }: Story
   for (const site of away) for (const process of running(site, "any")) process.kill("its datacenter is away");
   const left = voting.filter((site) => !away.includes(site));
   await askAll(world, left, clients, plan);
+  return lastBackup();
 }
 
 /** Waits until nobody asks and all is as it must be in the end, with somebody who changes the members wherever a voter stays. */

@@ -3,17 +3,18 @@ import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;
 
-export function replayCommand({ seed, replicas, operations, narrow, forgetting }: RunOptions): string {
+export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
     operations === undefined ? "" : ` --operations ${operations}`,
     narrow === true ? " --narrow" : "",
+    leases === true ? " --leases" : "",
     forgetting === true ? " --forgetting" : "",
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }
 
-export function tellFailure(result: RunResult, fixed: Pick<RunOptions, "replicas" | "operations" | "narrow" | "forgetting"> = {}): string {
+export function tellFailure(result: RunResult, fixed: Omit<RunOptions, "seed"> = {}): string {
   const { seed, violation, trace, plan, replicas } = result;
   if (violation === null) return `seed ${seed}: nothing is wrong`;
   return [

@@ -29,7 +29,8 @@ export function planUpgrade(world: World, forgetting: boolean): Upgrade {
   const newer = Math.max(forgetting ? FIRST_FORGETTING : 2, usual);
   if (isOlder) formats.newest = dice.between(1, newer - 1);
   const upgrade = async (cluster: Cluster) => {
-    await pause(world, dice.next() * FIRST_MS);
+    // Mostly early where keys shall be forgotten: that takes some days.
+    await pause(world, dice.next() ** (forgetting ? 3 : 1) * FIRST_MS);
     formats.newest = newer;
     for (; !isDone && world.violation === null; await pause(world, AGAIN_MS)) {
       const up = cluster.sites.flatMap((site) => running(site, "any"));

@@ -11,6 +11,7 @@ import type {
   IndexRecord,
   InstanceId,
   InstanceRecord,
+  KeyState,
   Payload,
   Progress,
   ReplicaId,
@@ -44,6 +45,9 @@ export type Mirror = {
   executed: Frontier;
   /** The highest version of each key that it has given by itself. */
   readonly versions: Map<string, number>;
+  readonly keys: Map<string, KeyState>;
+  /** Called after each transaction that has changed `keys`. */
+  onKeys: () => void;
   /** As far as it has executed changes of them, with the virtual time at which it heard of each. */
   members: ReadonlyMap<ReplicaId, number>;
 };
@@ -125,6 +129,8 @@ export function createMirror(site: Site): Mirror {
     floor: [],
     executed: [],
     versions: new Map(),
+    keys: new Map(),
+    onKeys: () => {},
     members: new Map(),
   };
 }

@@ -125,7 +125,7 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
     else if (kind === "progress") copied = takeProgress(ledger, mirror, record as Progress | null) || copied;
     else if (kind === "ends") takeEnds(ledger, mirror, record as EndsRecord);
     else if (kind === "row") takeRow(ledger, mirror, name.slice(2), record as IdempotencyRow | null);
-    else if (kind === "value" && name === "v:") takeMembers(ledger, mirror, record as KeyState | null);
+    else if (kind === "value") takeKey(ledger, mirror, name.slice(2), record as KeyState | null);
   };
   // A page before the index whose entries moved there.
   const ordered = [...puts].sort((a, b) => Number(isPage(b.name)) - Number(isPage(a.name)));
@@ -134,6 +134,7 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
     take(name, sealing.unseal({ kind, name }, bytes).record);
   }
   for (const name of drops) take(name, null);
+  if (puts.some(({ name }) => name[0] === "v")) mirror.onKeys();
   for (const { id, payload } of known) checkIndexed(ledger, mirror, id, payload);
   if (copied) placeCopy(ledger, mirror);
   if (copied) mirror.versions.clear();
@@ -290,6 +291,12 @@ function takeRow(ledger: Ledger, mirror: Mirror, key: string, row: IdempotencyRo
       row.instance,
     ]);
   ledger.rows.set(key, first);
+}
+
+function takeKey(ledger: Ledger, mirror: Mirror, key: string, state: KeyState | null): void {
+  if (state === null) mirror.keys.delete(key);
+  else mirror.keys.set(key, state);
+  if (key === "") takeMembers(ledger, mirror, state);
 }
 
 function takeMembers(ledger: Ledger, mirror: Mirror, state: KeyState | null): void {

@@ -1,0 +1,131 @@
+/**
+ * A slow backup amid the faults of a run, and a new cluster that begins with it. I24: the backup has the keys of one moment, and no version that
+ * its source had given comes again. FORGETTING step 10.
+ */
+import { type Origin, restoreKeys } from "../proposals/backup/restore.ts";
+import { type BackupEntry, takeBackup } from "../proposals/backup/take.ts";
+import { createMemoryDisk, openMemoryStore } from "../proposals/store/memory.ts";
+import { EpoxyError } from "../protocol/errors.ts";
+import type { CommandResult, Key, KeyState } from "../protocol/types.ts";
+import { createCluster } from "./cluster.ts";
+import type { Ledger, Mirror } from "./invariants/ledger.ts";
+import type { Dice } from "./random.ts";
+import { type Process, running } from "./site.ts";
+import { short } from "./trace.ts";
+import { createWorld, pause, runUntil, violate, type World, within } from "./world.ts";
+
+/** `versions`: the highest one of each key that the source had when the backup began, also of keys that it had forgotten. */
+export type Backup = Origin & { readonly entries: readonly BackupEntry[]; readonly versions: ReadonlyMap<string, number> };
+
+const TIMEOUT_MS = 5_000;
+const AGAIN_MS = 500;
+
+/** Takes one backup after the other, until the run ends. @returns what gives the last one that was complete */
+export function startBackups(world: World, ledger: Ledger): () => Backup | null {
+  const dice = world.dice.fork("backups");
+  let last: Backup | null = null;
+  const repeat = async () => {
+    while (ledger.calmSinceMs === null) {
+      await pause(world, AGAIN_MS + 4_000 * dice.next());
+      const mirror = dice.pick([...ledger.mirrors.values()]);
+      const [process] = running(mirror.site);
+      if (process?.replica.report().status === "active") last = (await take(world, dice, { process, mirror })) ?? last;
+    }
+  };
+  void repeat();
+  return () => last;
+}
+
+/** null: the process has died, or refused. */
+async function take(world: World, dice: Dice, { process, mirror }: { process: Process; mirror: Mirror }): Promise<Backup | null> {
+  const { forgetting } = process.replica.report();
+  const versions = new Map(mirror.versions);
+  for (const [key, { version }] of mirror.keys) versions.set(key, version);
+  const moments = new Set([describe(mirror.keys)]);
+  mirror.onKeys = () => moments.add(describe(mirror.keys));
+  const [pages, restMs] = [takeBackup(process.store, forgetting), dice.pick([0, 100, 1_000])];
+  const entries: BackupEntry[] = [];
+  try {
+    for (;;) {
+      const page = await within(world, TIMEOUT_MS, pages.next());
+      if (page === null) return null;
+      if (page.done === true) {
+        const found = describe(new Map(entries.map(([key, state]) => [key, state])));
+        if (!moments.has(found)) violate(world, "I24", `datacenter ${mirror.site.number} never had the keys of its backup: ${found}`);
+        world.cover.count("backup", moments.size > 1 ? "taken while keys changed" : "taken at rest");
+        return { entries, versions, restores: 0, floor: forgetting ? page.value.floor : null };
+      }
+      entries.push(...page.value);
+      await pause(world, restMs * dice.next());
+    }
+  } catch (error) {
+    if (!(error instanceof EpoxyError)) violate(world, "crash", `a backup got ${error instanceof Error ? error.stack : error}`);
+    return null;
+  } finally {
+    mirror.onKeys = () => {};
+  }
+}
+
+/** Without deleted keys: a backup keeps those that are forgotten while it is taken. */
+function describe(keys: ReadonlyMap<string, KeyState>): string {
+  const present = [...keys].filter(([key, { value }]) => key !== "" && value !== null);
+  return present
+    .map(([key, { version, lease }]) => `${key} ${version} ${lease ?? ""}`)
+    .sort()
+    .join();
+}
+
+/** Restores it in a world of its own, and reads and writes every key there. What is wrong is a violation of `world`. */
+export async function judgeRestore(world: World, backup: Backup): Promise<void> {
+  const next = createWorld(world.dice.fork("restore").id());
+  await runUntil(next, restoreAndWrite(next, backup));
+  if (next.violation !== null) violate(world, next.violation.invariant, `after a restore: ${next.violation.message}`);
+  world.cover.count("backup", (backup.floor ?? 0) > 0 ? "restored with a floor" : "restored");
+}
+
+async function restoreAndWrite(world: World, backup: Backup): Promise<void> {
+  const disk = createMemoryDisk();
+  const store = openMemoryStore({ disk, processId: "restore", later: (ms, run) => void world.schedule.after(ms, run) });
+  await restoreKeys(entriesOf(backup), { store, place: "the new disk", incarnation: world.dice.id(), onProgress: () => {} });
+  const watch = { siteOpened() {}, onRequest() {}, onReply() {} };
+  const cluster = createCluster(world, {
+    replicas: 1,
+    servers: 1,
+    worker: false,
+    encodes: true,
+    haste: 1,
+    lines: [null],
+    watch,
+    firstDisk: disk,
+  });
+  if (!(await cluster.form())) return violate(world, "I19", "the cluster did not form");
+  const [{ replica }] = cluster.sites.flatMap((site) => running(site)) as [Process];
+  const last = new Map(backup.entries.map((entry) => [entry[0], entry]));
+  const keys = [...new Set([...last.keys(), ...backup.versions.keys()])].filter((key) => key !== "") as Key[];
+  if (keys.length === 0) return;
+  const commands = keys.flatMap((key) => [{ kind: "get", key } as const, { kind: "set", key, value: new Uint8Array(1) } as const]);
+  const { outcome } = await replica.propose({ commands, idempotencyKey: null, timeoutMs: TIMEOUT_MS });
+  for (const [i, key] of keys.entries()) {
+    const [read, written] = outcome.kind === "results" ? outcome.results.slice(2 * i) : [];
+    const given = backup.versions.get(key) ?? 0;
+    if (!isRestored(read, last.get(key))) violate(world, "I24", `${key} is ${short(read)}, and in the backup ${short(last.get(key))}`);
+    if (written?.kind !== "written" || written.version <= given)
+      violate(world, "I24", `${key} had version ${given}, and a write answers ${short(written)}`);
+  }
+}
+
+function isRestored(read: CommandResult | undefined, entry: BackupEntry | undefined): boolean {
+  if (read?.kind !== "value" && read?.kind !== "leasedValue") return false;
+  if (entry === undefined) return read.version === 0;
+  const [, { value, version, lease }, ttlMs] = entry;
+  // The new cluster deletes the keys of leases that had ended.
+  if (lease !== undefined && ttlMs === 0 && read.value === null) return true;
+  return (
+    read.version === version && (value === null || read.value === null ? value === read.value : Buffer.compare(value, read.value) === 0)
+  );
+}
+
+async function* entriesOf(backup: Backup): AsyncGenerator<BackupEntry, Origin> {
+  yield* backup.entries;
+  return backup;
+}
