@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
-import type { DatacenterPlace } from "../../cli/dev/layout.ts";
+import { apiUrl, type DatacenterPlace, placeOf as placeIn, type Size } from "../../cli/dev/layout.ts";
 import type { Died, Supervised } from "../../cli/dev/supervised.ts";
 import { type Api, apiAt, eventually } from "../support/api.ts";
 import { freeBase } from "../support/cluster.ts";
@@ -13,6 +13,8 @@ import { createLinks, type Links } from "./proxy.ts";
 
 export type Part = "server" | "worker" | "redis";
 export const parts: readonly Part[] = ["server", "worker", "redis"];
+/** All processes of a part, or one server by its index from 0. */
+export type Target = Part | { readonly server: number };
 /** What the datacenters of a signed cluster share. */
 export const peerSecret = "the secret of a cluster that is tortured";
 
@@ -26,16 +28,19 @@ export type TortureCluster = {
   /** How many processes `kill` has ended so far. */
   readonly killed: Readonly<Record<Part, number>>;
   place(datacenter: number): DatacenterPlace;
+  /** Of its first server. */
   api(datacenter: number): Api;
+  /** Of each of its servers. */
+  apis(datacenter: number): Api[];
   /** kill -9; they stay down until `start`. All parts unless named. */
-  kill(datacenter: number, ...which: Part[]): Promise<void>;
+  kill(datacenter: number, ...which: Target[]): Promise<void>;
   /** SIGTERM, and SIGKILL where that takes too long; as `kill` else. */
   stop(datacenter: number, ...which: Part[]): Promise<void>;
-  start(datacenter: number, ...which: Part[]): void;
-  pause(datacenter: number, ...which: Part[]): void;
+  start(datacenter: number, ...which: Target[]): void;
+  pause(datacenter: number, ...which: Target[]): void;
   /** SIGCONT; without harm where nothing is stopped. */
-  resume(datacenter: number, ...which: Part[]): void;
-  pid(datacenter: number, part: Part): number | null;
+  resume(datacenter: number, ...which: Target[]): void;
+  pid(datacenter: number, part: Target): number | null;
   /** That process of it ends itself at the step whose name is written there. */
   failpointFile(datacenter: number, part: "server" | "worker"): string;
   /** What the wall clock of its processes shows, see failpoints/clock.mjs; null: the right time. */
@@ -44,7 +49,7 @@ export type TortureCluster = {
   readonly buildsFile: string;
   /** Ends every fault: links whole, everything going and started. */
   heal(): void;
-  /** Resolves with how long it took until all of them, or those named, said that they serve. @throws Error after `withinMs` */
+  /** Resolves with how long it took until all servers, or those of the named datacenters, said that they serve. @throws Error after `withinMs` */
   untilReady(withinMs: number, which?: readonly number[]): Promise<number>;
   /** One more datacenter, with a relay before it; it waits as `joining`. */
   startAnother(): Promise<DatacenterPlace>;
@@ -53,8 +58,19 @@ export type TortureCluster = {
   end(): Promise<void>;
 };
 
+export type Server = { readonly datacenter: number; readonly index: number; readonly name: string; readonly api: Api };
+
+/** A server that is alone in its datacenter has the name of the datacenter. */
+export function serversOf(cluster: TortureCluster, which = cluster.datacenters): Server[] {
+  return which.flatMap((datacenter) =>
+    cluster.apis(datacenter).map((api, index, all) => {
+      return { datacenter, index, name: all.length === 1 ? `dc-${datacenter}` : `dc-${datacenter} server ${index + 1}`, api };
+    }),
+  );
+}
+
 /** @throws CommandError when it does not come up */
-export async function startTortureCluster(datacenters: number, { signed = false } = {}): Promise<TortureCluster> {
+export async function startTortureCluster(datacenters: number, { signed = false, servers = 1 } = {}): Promise<TortureCluster> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
   const epoxy = buildWithFailpoints(failpoints);
@@ -75,44 +91,46 @@ export async function startTortureCluster(datacenters: number, { signed = false 
   const synced = compileSynced(failpoints);
   if (synced === null) delete process.env["LD_PRELOAD"];
   else process.env["LD_PRELOAD"] = synced;
-  const port = await freeBase();
+  const size = { datacenters, learners: 0, servers, port: await freeBase() };
   const died: Died[] = [];
   const links = createLinks();
-  for (let number = 1; number <= datacenters; number++) await links.open(number, relayPort(port, number), relayPort(port, number) - 2);
+  for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
   let local: LocalCluster;
   try {
     local = await startCluster(
-      { datacenters, learners: 0, servers: 1, port, data: folder, restart: false, relayed: true, epoxy },
+      { ...size, data: folder, restart: false, relayed: true, epoxy },
       { onDied: (death) => void died.push(death) },
     );
   } catch (error) {
     await links.close();
     throw error;
   }
-  return handleOf(local, { links, died, port, failpoints, buildsFile });
+  return handleOf(local, { links, died, size, failpoints, buildsFile });
 }
 
-/** As cli/dev/layout.ts lays them out; the relays have to listen before the first server asks for one. */
-function relayPort(port: number, datacenter: number): number {
-  return port + 10 * datacenter + 3;
+/** The place is computed here, because the relays have to listen before the first server asks for one. */
+function openRelay(links: Links, size: Size, datacenter: number): Promise<void> {
+  const { servers } = placeIn(datacenter, true, size, "", true);
+  return links.open(datacenter, servers[0]?.relayPort as number, ...servers.map(({ peerPort }) => peerPort));
 }
 
 type Around = {
   readonly links: Links;
   readonly died: Died[];
-  readonly port: number;
+  readonly size: Size;
   readonly failpoints: string;
   readonly buildsFile: string;
 };
 
-function handleOf(local: LocalCluster, { links, died, port, failpoints, buildsFile }: Around): TortureCluster {
+function handleOf(local: LocalCluster, { links, died, size, failpoints, buildsFile }: Around): TortureCluster {
   const datacenters = local.layout.datacenters.map(({ number }) => number);
-  const supervised = (datacenter: number, which: readonly Part[]): Supervised[] => {
+  const supervised = (datacenter: number, which: readonly Target[]): Supervised[] => {
     const { redis, servers, workers } = local.partsOf(datacenter);
     const wanted = which.length === 0 ? parts : which;
-    return wanted.flatMap((part) => (part === "redis" ? [redis] : part === "server" ? servers : workers));
+    const all = { redis: [redis], server: servers, worker: workers };
+    return wanted.flatMap((part) => (typeof part === "string" ? all[part] : servers.slice(part.server, part.server + 1)));
   };
-  const signal = (name: NodeJS.Signals, datacenter: number, which: readonly Part[]) => {
+  const signal = (name: NodeJS.Signals, datacenter: number, which: readonly Target[]) => {
     for (const each of supervised(datacenter, which)) send(each, name);
   };
   const killed: Record<Part, number> = { server: 0, worker: 0, redis: 0 };
@@ -122,7 +140,8 @@ function handleOf(local: LocalCluster, { links, died, port, failpoints, buildsFi
     if (place === undefined) throw new RangeError(`there is no datacenter ${datacenter}`);
     return place;
   };
-  const api = (datacenter: number) => apiAt(`http://127.0.0.1:${placeOf(datacenter).servers[0]?.apiPort}`);
+  const api = (datacenter: number) => apiAt(apiUrl(placeOf(datacenter)));
+  const apis = (datacenter: number) => placeOf(datacenter).servers.map((_, server) => apiAt(apiUrl(placeOf(datacenter), server)));
   const heal = () => {
     links.heal();
     if (local.temporal.pid() === null) local.temporal.start();
@@ -140,8 +159,12 @@ function handleOf(local: LocalCluster, { links, died, port, failpoints, buildsFi
     killed,
     place: placeOf,
     api,
+    apis,
     async kill(datacenter, ...which) {
-      for (const part of which.length === 0 ? parts : which) if (supervised(datacenter, [part])[0]?.pid() != null) killed[part]++;
+      for (const part of which.length === 0 ? parts : which) {
+        const running = supervised(datacenter, [part]).filter((each) => each.pid() !== null);
+        killed[typeof part === "string" ? part : "server"] += running.length;
+      }
       await Promise.all(supervised(datacenter, which).map((each) => each.kill()));
     },
     async stop(datacenter, ...which) {
@@ -163,11 +186,11 @@ function handleOf(local: LocalCluster, { links, died, port, failpoints, buildsFi
     heal,
     untilReady: (withinMs, which = datacenters) =>
       eventually(`datacenters ${which.join(", ")} are ready`, withinMs, async () =>
-        (await Promise.all(which.map((each) => api(each).isReady()))).every(Boolean),
+        (await Promise.all(which.flatMap(apis).map((each) => each.isReady()))).every(Boolean),
       ),
     async startAnother() {
       const number = datacenters.length + 1;
-      await links.open(number, relayPort(port, number), relayPort(port, number) - 2);
+      await openRelay(links, size, number);
       const place = await local.startAnother();
       places.set(number, place);
       datacenters.push(number);

@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Operation } from "../../sim/checker/history.ts";
 import type { Dice } from "../../sim/random.ts";
-import { apiAt, eventually } from "../support/api.ts";
+import { type Api, apiAt, eventually } from "../support/api.ts";
 import type { Recorder } from "../support/recorder.ts";
 import { sendUntilKnown } from "./ask-again.ts";
-import type { TortureCluster } from "./cluster.ts";
+import { type Server, serversOf, type TortureCluster } from "./cluster.ts";
 
 export const clientTimeoutMs = 2_000;
 const clientsEach = 3;
@@ -57,6 +57,7 @@ export function startLoad({ cluster, recorder, prefix, dice, restMsMax = restMsU
         restMsMax,
         going,
         asksAgain,
+        server: asksAgain ? null : k,
         asked: datacenter,
         underWayAt: null,
         done: 0,
@@ -91,8 +92,10 @@ type Driver = {
   readonly number: number;
   readonly restMsMax: number;
   readonly going: { is: boolean };
-  /** At the other datacenters, under the same idempotency key, while it does not know what became of a write. */
+  /** At the other servers, under the same idempotency key, while it does not know what became of a write. */
   readonly asksAgain: boolean;
+  /** It stays with this server, so that one that stands still does not hold up the clients of its sibling. null: each in turn. */
+  readonly server: number | null;
   /** The datacenter of its next operation, and that of the one under way. */
   asked: number;
   underWayAt: number | null;
@@ -100,8 +103,8 @@ type Driver = {
   done: number;
 };
 
-function urlsBut(cluster: TortureCluster, datacenter: number): string[] {
-  return cluster.datacenters.filter((each) => each !== datacenter).map((each) => cluster.api(each).url);
+function urlsBut(cluster: TortureCluster, own: Api): string[] {
+  return cluster.datacenters.flatMap((each) => cluster.apis(each).map(({ url }) => url)).filter((url) => url !== own.url);
 }
 
 /** One outstanding operation after the other. */
@@ -113,8 +116,9 @@ async function drive(driver: Driver): Promise<void> {
     const key = dice.pick(dice.chance(hotShare) ? hot : cold);
     const value = `${name}#${n}${n % 60 === 59 ? "x".repeat(largeBytes) : ""}`;
     driver.underWayAt = driver.asked;
-    const own = cluster.api(driver.asked);
-    const api = driver.asksAgain ? apiAt(own.url, sendUntilKnown(dice.shuffle(urlsBut(cluster, driver.asked)))) : own;
+    const apis = cluster.apis(driver.asked);
+    const own = apis[(driver.server ?? n) % apis.length] as Api;
+    const api = driver.asksAgain ? apiAt(own.url, sendUntilKnown(dice.shuffle(urlsBut(cluster, own)))) : own;
     const last = seen.get(key) ?? { value: null, version: 0 };
     const done = await (async (): Promise<Operation> => {
       // Of each its own: one that is executed twice must not pass for another one that nobody heard of.
@@ -144,7 +148,7 @@ async function drive(driver: Driver): Promise<void> {
 }
 
 /**
- * To say that one is ready is not to serve: a busy key is read from each of these, and one of its own written there, until both are
+ * To say that one is ready is not to serve: a busy key is read from each server of these, and one of its own written there, until both are
  * answered. @throws Error after `withinMs`
  */
 export async function untilServed(
@@ -156,35 +160,35 @@ export async function untilServed(
 ): Promise<void> {
   const key = keysOf(prefix).hot[0] as string;
   let writes = 0;
-  const serves = async (datacenter: number) => {
-    const [client, api] = [`final.served-${datacenter}`, cluster.api(datacenter)];
+  const serves = async (datacenter: number, api: Api) => {
+    const client = `final.served-${datacenter}`;
     const read = await recorder.get(client, api, key);
     const written = await recorder.set(client, api, `${prefix}served/${datacenter}`, `served ${++writes}`);
     return read.status === "ok" && written.status === "ok";
   };
   await Promise.all(
-    which.map((datacenter) =>
-      eventually(`datacenter ${datacenter} answers a linearizable read and a write`, withinMs, () => serves(datacenter)),
+    serversOf(cluster, which).map(({ datacenter, name, api }) =>
+      eventually(`${name} answers a linearizable read and a write`, withinMs, () => serves(datacenter, api)),
     ),
   );
 }
 
 /**
- * Every key that anybody asked for, from every datacenter, until each has answered: what was acknowledged must be in it. One that has
+ * Every key that anybody asked for, from every server, until each has answered: what was acknowledged must be in it. One that has
  * just come back may have some seconds of commits to fetch first. @returns what did not answer
  */
 export async function readAll(cluster: TortureCluster, recorder: Recorder, which: readonly number[]): Promise<string[]> {
   const keys = [...new Set(recorder.operations.flatMap((operation) => ("key" in operation ? [operation.key] : [])))];
   const silent: string[] = [];
-  const read = async (key: string, datacenter: number) => {
+  const read = async (key: string, { datacenter, name, api }: Server) => {
     for (let i = 0; i < 15; i++) {
-      const { status } = await recorder.get(`final.${datacenter}`, cluster.api(datacenter), key);
+      const { status } = await recorder.get(`final.${datacenter}`, api, key);
       if (status === "ok") return;
       await sleep(200);
     }
-    silent.push(`${key} at dc-${datacenter}`);
+    silent.push(`${key} at ${name}`);
   };
   while (keys.length > 0)
-    await Promise.all(keys.splice(0, readTogether).flatMap((key) => which.map((datacenter) => read(key, datacenter))));
+    await Promise.all(keys.splice(0, readTogether).flatMap((key) => serversOf(cluster, which).map((server) => read(key, server))));
   return silent;
 }

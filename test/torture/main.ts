@@ -88,10 +88,11 @@ async function campaign(): Promise<number> {
           console.log(`left out: ${torture.name} needs ${lacks}`);
           continue;
         }
-        const { signed = false } = torture;
+        const { signed = false, servers = 1 } = torture;
         const datacenters = Number(values.datacenters ?? torture.datacenters ?? 3);
-        if (cluster !== null && (cluster.datacenters.length !== datacenters || isSigned !== signed)) cluster = await end(cluster);
-        cluster ??= await startTortureCluster(datacenters, { signed });
+        const fits = cluster?.datacenters.length === datacenters && cluster.apis(1).length === servers && isSigned === signed;
+        if (cluster !== null && !fits) cluster = await end(cluster);
+        cluster ??= await startTortureCluster(datacenters, { signed, servers });
         isSigned = signed;
         const faultsMs = Number(values.seconds ?? torture.seconds) * 1000;
         const phases = { healthyMs: edgeMs, faultsMs, healedMs: edgeMs, healedWithinMs, answersWithinMs };

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { decodeRequest } from "../../protocol/wire/versioned.ts";
 import { createLine, type Line } from "../../sim/line.ts";
 import type { Dice } from "../../sim/random.ts";
-import { relayStream, type Way } from "./streams.ts";
+import { isRefused, relayStream, type Way } from "./streams.ts";
 
 export type Weather = {
   /** One way, evenly distributed: messages overtake each other. */
@@ -28,8 +28,8 @@ export type Weather = {
 export const fair: Weather = { delayMs: [0, 0], loss: 0, duplication: 0, late: 0, lateMs: 0, replay: 0, cut: "no" };
 
 export type Links = {
-  /** Listens on `port` for what is meant for the datacenter, and passes it on to `target`. */
-  open(datacenter: number, port: number, target: number): Promise<void>;
+  /** Listens on `port` for what is meant for the datacenter, and passes it on to the ports of its servers in turn. */
+  open(datacenter: number, port: number, ...targets: number[]): Promise<void>;
   /** Of what `from` sends to `to`, replies among it. */
   set(from: number, to: number, weather: Partial<Weather>, dice: Dice): void;
   cut(from: number, to: number, how?: "silent" | "refused"): void;
@@ -58,7 +58,7 @@ const realTime = {
 export function createLinks(): Links {
   const lines = new Map<number, { readonly into: Line; readonly outOf: Line }>();
   const weathers = new Map<string, { readonly weather: Weather; readonly dice: Dice | null }>();
-  const targets = new Map<number, number>();
+  const targets = new Map<number, () => number[]>();
   const servers: Server[] = [];
   const agent = new Agent({ keepAlive: true });
   const kept: Message[] = [];
@@ -133,11 +133,12 @@ export function createLinks(): Links {
     return weather.cut === "silent" || !(await carry(from, to, bytes, asker)) ? "lost" : "pass";
   };
 
-  /** null: the target cannot be reached, or went away. */
-  function pass({ to, path, headers, body }: Message): Promise<Answer | null> {
+  /** null: no server can be reached, or the one that took it went away. */
+  function pass(message: Message, [port, ...others] = targets.get(message.to)?.() ?? []): Promise<Answer | null> {
+    const { path, headers, body } = message;
     return new Promise((resolve) => {
       const { connection, host, ...rest } = headers;
-      const options = { agent, host: "127.0.0.1", port: targets.get(to), path, method: "POST", headers: rest, timeout: answerMs };
+      const options = { agent, host: "127.0.0.1", port, path, method: "POST", headers: rest, timeout: answerMs };
       const outgoing = request(options, (incoming) => {
         collect(incoming).then(
           (bytes) => resolve({ status: incoming.statusCode ?? 502, type: incoming.headers["content-type"] ?? "", body: bytes }),
@@ -145,7 +146,7 @@ export function createLinks(): Links {
         );
       });
       outgoing.once("timeout", () => outgoing.destroy());
-      outgoing.once("error", () => resolve(null));
+      outgoing.once("error", (error) => resolve(isRefused(error) && others.length > 0 ? pass(message, others) : null));
       outgoing.end(body);
     });
   }
@@ -159,8 +160,10 @@ export function createLinks(): Links {
       if (bytesPerMs === null) lines.delete(datacenter);
       else lines.set(datacenter, { into: createLine(realTime, bytesPerMs), outOf: createLine(realTime, bytesPerMs) });
     },
-    async open(datacenter, port, target) {
-      targets.set(datacenter, target);
+    async open(datacenter, port, ...ports) {
+      targets.set(datacenter, takingTurns(ports));
+      // Streams are few and carry most votes. With turns of their own they are spread evenly.
+      const forStream = takingTurns(ports);
       const server = createServer({ keepAliveTimeout: 120_000, requestTimeout: 0 }, (incoming, response) => {
         response.on("error", () => undefined);
         collect(incoming).then(
@@ -170,7 +173,7 @@ export function createLinks(): Links {
       });
       server.on("upgrade", (incoming, near) => {
         if ([...weathers.values()].some(({ dice }) => dice !== null)) near.destroy();
-        else relayStream(incoming, near, { to: datacenter, port: target, way });
+        else relayStream(incoming, near, { to: datacenter, ports: forStream(), way });
       });
       servers.push(server);
       await new Promise<void>((resolve, reject) => {
@@ -191,6 +194,15 @@ export function createLinks(): Links {
         await new Promise((resolve) => server.close(resolve));
       }
     },
+  };
+}
+
+/** Each call gives all ports in the order in which to try them, and begins with the next one. */
+function takingTurns(ports: readonly number[]): () => number[] {
+  let turn = 0;
+  return () => {
+    turn = (turn + 1) % ports.length;
+    return [...ports.slice(turn), ...ports.slice(0, turn)];
   };
 }
 

@@ -4,7 +4,7 @@ import { createDice } from "../../sim/random.ts";
 import { type Api, eventually } from "../support/api.ts";
 import { createRecorder } from "../support/recorder.ts";
 import type { Run, Span, TortureCase } from "./case.ts";
-import type { TortureCluster } from "./cluster.ts";
+import { serversOf, type TortureCluster } from "./cluster.ts";
 import { figuresOf } from "./figures.ts";
 import { clientTimeoutMs, readAll, startLoad, untilServed } from "./load.ts";
 import { wrongInLogs } from "./logs.ts";
@@ -52,7 +52,9 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
   const passedBefore = { ...cluster.links.counts };
   // Those that come later have no clients of their own.
   const served = [...cluster.datacenters];
-  const committedBefore = await Promise.all(served.map((each) => commitsAt(cluster.api(each))));
+  const committedBefore = new Map(
+    await Promise.all(serversOf(cluster).map(async ({ name, api }) => [name, await commitsAt(api)] as const)),
+  );
   const startedMs = performance.now();
   const load = startLoad({ cluster, recorder, prefix, dice: dice.fork("load"), restMsMax: torture.restMsMax });
   await sleep(phases.healthyMs);
@@ -108,12 +110,12 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
   for (const each of await readAll(cluster, recorder, alive)) violations.push(`no answer to the last read of ${each}`);
   violations.push(...(await sameEverywhere(cluster, alive, prefix)));
   await eventually("everything is decided", decidedWithinMs, async () => {
-    const oldest = await Promise.all(alive.map((each) => gaugeAt(cluster.api(each), "epoxy_oldest_undecided_seconds")));
+    const oldest = await Promise.all(serversOf(cluster, alive).map(({ api }) => gaugeAt(api, "epoxy_oldest_undecided_seconds")));
     return oldest.every((seconds) => seconds === 0);
   }).catch((error: Error) => violations.push(error.message));
-  for (const each of alive) {
-    const before = committedBefore[served.indexOf(each)];
-    for (const [name, value] of await commitsAt(cluster.api(each))) {
+  for (const server of serversOf(cluster, alive)) {
+    const before = committedBefore.get(server.name);
+    for (const [name, value] of await commitsAt(server.api)) {
       const earlier = before?.get(name) ?? 0;
       // A server that was restarted counts from 0 again.
       run.count(name, value < earlier ? value : value - earlier);
@@ -176,7 +178,7 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
   };
 }
 
-/** How a datacenter came to its commits, and the recoveries it began; nothing of one that does not answer. */
+/** How a server came to its commits, and the recoveries it began; nothing of one that does not answer. */
 function commitsAt(api: Api): Promise<Map<string, number>> {
   return countersAt(api, "epoxy_(?:commits|recoveries)_total").catch(() => new Map());
 }

@@ -7,9 +7,16 @@ import { decodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts"
 /** What becomes of bytes from one datacenter to another. pass: once they have come over what is narrow of the way. */
 export type Fate = "pass" | "lost" | "cut";
 export type Way = (from: number, to: number, bytes: number, asker: Duplex) => Promise<Fate>;
+/** `ports`: of the servers of the datacenter, in the order in which they are tried. */
+type Target = { readonly to: number; readonly ports: readonly number[]; readonly way: Way };
+
+/** Nothing was sent then, so another server may get it without a doubled message. */
+export function isRefused(error: NodeJS.ErrnoException): boolean {
+  return error.code === "ECONNREFUSED";
+}
 
 /** Bytes of a connection are never lost one by one: after the first loss nothing more comes through, until the caller gives up. */
-export function relayStream(incoming: IncomingMessage, near: Duplex, { to, port, way }: { to: number; port: number; way: Way }): void {
+export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports: [port, ...others], way }: Target): void {
   const { method = "POST", url = "/", headers } = incoming;
   const outgoing = request({ host: "127.0.0.1", port, method, path: url, headers });
   let from = 0;
@@ -18,7 +25,10 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, port,
     outgoing.destroy();
   };
   for (const event of ["error", "close"]) near.on(event, end);
-  outgoing.on("error", end);
+  outgoing.on("error", (error) => {
+    if (isRefused(error) && others.length > 0 && !near.destroyed) relayStream(incoming, near, { to, ports: others, way });
+    else end();
+  });
   outgoing.once("response", end);
   outgoing.once("upgrade", (answer: IncomingMessage, far: Socket) => {
     for (const event of ["error", "close"]) far.on(event, end);

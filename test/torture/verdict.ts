@@ -3,7 +3,7 @@ import { checkHistory } from "../../sim/checker/check-history.ts";
 import type { Operation } from "../../sim/checker/history.ts";
 import { type Api, bodyOf, eventually } from "../support/api.ts";
 import { checkVersions } from "../support/version-check.ts";
-import type { TortureCluster } from "./cluster.ts";
+import { serversOf, type TortureCluster } from "./cluster.ts";
 
 /** For the whole history of one run. */
 const checkMsMax = 60_000;
@@ -39,24 +39,21 @@ export async function entriesAt(api: Api, prefix: string): Promise<unknown[]> {
 
 /** Values and versions of a run's keys, from each replica's own state: without load they come to be the same. */
 export async function sameEverywhere(cluster: TortureCluster, which: readonly number[], prefix: string): Promise<string[]> {
+  const servers = serversOf(cluster, which);
   let states: string[] = [];
   try {
     await eventually(
       "the states are the same",
       sameWithinMs,
       async () => {
-        states = await Promise.all(
-          which.map(async (datacenter) => {
-            return JSON.stringify(await entriesAt(cluster.api(datacenter), prefix));
-          }),
-        );
+        states = await Promise.all(servers.map(async ({ api }) => JSON.stringify(await entriesAt(api, prefix))));
         return new Set(states).size === 1;
       },
       250,
     );
     return [];
   } catch (error) {
-    const shown = states.map((state, i) => `dc-${which[i]}: ${state.slice(0, 600)}`);
+    const shown = states.map((state, i) => `${servers[i]?.name}: ${state.slice(0, 600)}`);
     return [`${(error as Error).message}\n${shown.join("\n")}`];
   }
 }
