@@ -5,6 +5,7 @@
  *   --datacenters 3|5           default: as the case says  --out DIR        of the report; default .epoxy/torture
  *   --param NAME=NUMBER         a size of the cases that have one of this name (repeatable)
  *   --rest-ms N                 the longest rest of a client between two operations: more of it for several campaigns at once
+ *   --edge-ms N                 of healthy load before the faults, and again after the healing; default 5000
  *   --sum FILE                  adds each run to this Markdown file and to the JSON beside it
  *   --figures FILE              writes what each run measured into this Markdown file and the JSON beside it
  *   --list                      shows what there is
@@ -33,11 +34,13 @@ const values = readOptions(import.meta.url, {
   out: { type: "string", default: join(".epoxy", "torture") },
   param: { type: "string", multiple: true, default: [] },
   "rest-ms": { type: "string" },
+  "edge-ms": { type: "string", default: "5000" },
   sum: { type: "string" },
   figures: { type: "string" },
   list: { type: "boolean", default: false },
 });
-const edgeMs = 5_000;
+const edgeMs = Number(values["edge-ms"]);
+if (!Number.isFinite(edgeMs) || edgeMs < 0) throw new Error(`--edge-ms ${values["edge-ms"]}: a number from 0 is wanted`);
 /** From the end of the last fault until linearizable reads are answered everywhere: the plan asks for it. */
 const healedWithinMs = 15_000;
 /** A busy key may wait for the recovery of what a lost datacenter has begun there; every client of a datacenter may wait for such a key. */
