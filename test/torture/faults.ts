@@ -1,8 +1,10 @@
 /** What several suites do to a cluster, each written down with its time. */
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../support/api.ts";
 import type { Run } from "./case.ts";
-import type { Part } from "./cluster.ts";
+import type { Target } from "./cluster.ts";
+import { cutToSynced } from "./disk/synced.ts";
 
 /** One fault after the other, each at the datacenter whose turn it is, with a pause that lets some of the load through. */
 export async function inTurn(run: Run, one: (datacenter: number) => Promise<void>): Promise<void> {
@@ -21,16 +23,44 @@ export function some(run: Run, count: number, among = run.cluster.datacenters): 
 }
 
 /** Killed, back after `ms`, and then given the time to serve again, so that no more than these are down at once. */
-export async function down(run: Run, name: string, at: readonly number[], ms: number, ...which: Part[]): Promise<void> {
+export async function down(run: Run, name: string, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
   await run.fault(name, at, () => killedFor(run, at, ms, ...which));
   await readyAgain(run, at);
 }
 
-export async function killedFor(run: Run, at: readonly number[], ms: number, ...which: Part[]): Promise<void> {
+export async function killedFor(run: Run, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
   await Promise.all(at.map((datacenter) => run.cluster.kill(datacenter, ...which)));
-  run.count("processes killed", at.length * which.length);
+  for (const datacenter of at)
+    for (const part of which) run.count("processes killed", part === "server" ? run.cluster.apis(datacenter).length : 1);
   await sleep(ms);
   for (const datacenter of at) run.cluster.start(datacenter, ...which);
+}
+
+/** With `appendfsync always` whatever was answered is synced: a power loss leaves at least that, and here it leaves no more. */
+export async function powerLoss(run: Run, at = run.cluster.datacenters): Promise<void> {
+  const { cluster } = run;
+  await run.fault(at.length === cluster.datacenters.length ? "power loss everywhere" : "power loss of a datacenter", at, async () => {
+    await Promise.all(at.map((datacenter) => cluster.kill(datacenter)));
+    run.count("power losses");
+    for (const datacenter of at) {
+      const bytes = cutToSynced(redisFolder(run, datacenter));
+      run.count("bytes cut", bytes);
+      if (bytes > 0) run.count("logs cut");
+    }
+    await restartAll(run, at);
+  });
+  await readyAgain(run, at);
+}
+
+/** What is torn at the end of a log was never answered: Redis drops it. */
+export async function restartAll({ cluster }: Run, at = cluster.datacenters): Promise<void> {
+  for (const datacenter of at) cluster.start(datacenter, "redis");
+  await sleep(500);
+  for (const datacenter of at) cluster.start(datacenter);
+}
+
+export function redisFolder({ cluster }: Run, datacenter: number): string {
+  return join(cluster.place(datacenter).folder, "redis");
 }
 
 /** Whatever it says: one that has yet to start is not ready for that reason alone. */
@@ -45,7 +75,7 @@ export async function readyAgain(run: Run, at: readonly number[] = run.cluster.d
 }
 
 /** SIGSTOP, and SIGCONT after `ms`. */
-export async function paused(run: Run, name: string, at: readonly number[], ms: number, ...which: Part[]): Promise<void> {
+export async function paused(run: Run, name: string, at: readonly number[], ms: number, ...which: Target[]): Promise<void> {
   await run.fault(name, at, async () => {
     for (const datacenter of at) run.cluster.pause(datacenter, ...which);
     await sleep(ms);

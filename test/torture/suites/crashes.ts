@@ -1,12 +1,11 @@
 /** Processes killed under load: servers, Redis, workers, one at a time and all at once, and at chosen steps of the protocol. */
 import { rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
-import { cutToSynced, lacksCompiler, newestLog } from "../disk/synced.ts";
+import { lacksCompiler, newestLog } from "../disk/synced.ts";
 import { steps } from "../failpoints/steps.mjs";
-import { down, inTurn, readyAgain, some } from "../faults.ts";
+import { down, inTurn, powerLoss, readyAgain, redisFolder, restartAll, some } from "../faults.ts";
 
 export const cases: readonly TortureCase[] = [
   {
@@ -95,22 +94,6 @@ async function endAt(run: Run, datacenter: number, step: string): Promise<boolea
   return hasEnded;
 }
 
-/** With `appendfsync always` whatever was answered is synced: a power loss leaves at least that, and here it leaves no more. */
-async function powerLoss(run: Run): Promise<void> {
-  const { cluster } = run;
-  await run.fault("power loss everywhere", cluster.datacenters, async () => {
-    await Promise.all(cluster.datacenters.map((datacenter) => cluster.kill(datacenter)));
-    run.count("power losses");
-    for (const datacenter of cluster.datacenters) {
-      const bytes = cutToSynced(redisFolder(run, datacenter));
-      run.count("bytes cut", bytes);
-      if (bytes > 0) run.count("logs cut");
-    }
-    await restartAll(run);
-  });
-  await readyAgain(run);
-}
-
 /** Redis syncs once a second: what it wrote in the last one may be gone. The servers look at its settings too seldom to stop this. */
 async function lastSecondGone(run: Run): Promise<void> {
   const { cluster } = run;
@@ -132,15 +115,4 @@ async function lastSecondGone(run: Run): Promise<void> {
     await restartAll(run);
   });
   await readyAgain(run);
-}
-
-/** What is torn at the end of a log was never answered: Redis drops it. */
-async function restartAll({ cluster }: Run): Promise<void> {
-  for (const datacenter of cluster.datacenters) cluster.start(datacenter, "redis");
-  await sleep(500);
-  for (const datacenter of cluster.datacenters) cluster.start(datacenter);
-}
-
-function redisFolder({ cluster }: Run, datacenter: number): string {
-  return join(cluster.place(datacenter).folder, "redis");
 }
