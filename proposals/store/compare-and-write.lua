@@ -2,12 +2,11 @@
 -- KEYS, after those of names.lua: outcomes of this process, counter, digest, open instances, changes, the claim until there are leaves, the
 -- claim from then on, count and bytes of the changes
 -- ARGV: batches remembered, seconds they are remembered, most changes to keep, milliseconds that a claim holds, most bytes of changes to
--- keep; then of this batch: its number, whether it can write (1 or 0), whether it was sent before (1 or 0), the batch itself
+-- keep; then of this batch: its number, whether it can write (1 or 0), whether it was sent before (1 or 0), the batch of pack.ts
 -- Answers "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
 -- was applied. A batch that is sent again is not applied again: the script repeats its first answer.
-local unpackFields = struct.unpack
 local outcomes, counterKey, digestKey, openKey, changesKey, earlyClaimKey, claimKey, keptKey = unpack(KEYS, 4)
-local number, canWrite, batch = ARGV[6], ARGV[7] == '1', ARGV[9]
+local number, canWrite = ARGV[6], ARGV[7] == '1'
 local place = tostring(tonumber(number) % tonumber(ARGV[1]))
 
 if canWrite then
@@ -20,17 +19,6 @@ if canWrite then
   end
 end
 
--- Reads the arguments for one command from the batch. With `score`, a score of 0 stands before each.
-local function collect(count, field, pos, score)
-  local list = {}
-  for _ = 1, count do
-    local item
-    item, pos = unpackFields(field, batch, pos)
-    if score then list[#list + 1] = '0' end
-    list[#list + 1] = item
-  end
-  return list, pos
-end
 -- Whether one of the records exists. Usually none does, and one EXISTS tells that without reading any record. Also true if EXISTS is
 -- refused, as it is for a Redis user that was set up for an older build.
 local function anyExists(names)
@@ -60,15 +48,12 @@ if claim then
   claimed, isOurs = string.sub(claim, line + 1), string.sub(claim, 1, line - 1) == outcomes
 end
 -- Whether the transaction writes or deletes a record that another process has claimed.
-local function writesClaimed(puts, drops, pos)
+local function writesClaimed(puts, drops)
   if not claimed or isOurs then return false end
-  for i = 1, puts + drops do
-    local name, _
-    if i <= puts then
-      name, _, pos = unpackFields('>I2c0I4c0', batch, pos)
-    else
-      name, pos = unpackFields('>I2c0', batch, pos)
-    end
+  for i = 1, #puts, 2 do
+    if puts[i] == claimed then return true end
+  end
+  for _, name in ipairs(drops) do
     if name == claimed then return true end
   end
   return false
@@ -102,35 +87,31 @@ local function append(bytes)
   call('XADD', changesKey, 'MINID', '=', first, '0-*', 'c', bytes)
 end
 
-local count, pos = unpackFields('>I4', batch, 1)
+-- The positions of the checks that fail, counted from 0, and the name of the first; nil if none fails. An empty tag means absent.
+local function failedChecks(names, tags)
+  local absent, count = {}, 0
+  for i = 1, #names do
+    if tags[i] == '' then
+      count = count + 1
+      absent[count] = names[i]
+    end
+  end
+  local mayExist = anyExists(absent)
+  local failed, first
+  for i = 1, #names do
+    if (mayExist or tags[i] ~= '') and call('GETRANGE', names[i], '0', '11') ~= tags[i] then
+      failed, first = failed and (failed .. ',' .. (i - 1)) or tostring(i - 1), first or names[i]
+    end
+  end
+  return failed, first
+end
+
 local failures, applied = {}, false
 local sum = { 0, 0, 0, 0 }
-for i = 1, count do
-  local size, checks, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, a, b, c, d, claims
-  size, checks, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, a, b, c, d, claims, pos =
-    unpackFields('>I4I4I4I4I4I4I4I4I4I4I4I4I4I4B', batch, pos)
-  local following = pos + size
-  local failed, lost, lostName
-  local function fail(check, name)
-    failed = failed and (failed .. ',' .. check) or tostring(check)
-    if not lost or check < lost then lost, lostName = check, name end
-  end
-  local absent, absentChecks = {}, {}
-  for check = 0, checks - 1 do
-    local name, tag
-    name, tag, pos = unpackFields('>I2c0Bc0', batch, pos)
-    if tag == '' then
-      absent[#absent + 1], absentChecks[#absentChecks + 1] = name, check
-    elseif call('GETRANGE', name, '0', '11') ~= tag then
-      fail(check, name)
-    end
-  end
-  if anyExists(absent) then
-    for i, name in ipairs(absent) do
-      if call('GETRANGE', name, '0', '11') ~= '' then fail(absentChecks[i], name) end
-    end
-  end
-  if not failed and writesClaimed(puts, drops, pos) then failed = tostring(checks) end
+for i, transaction in ipairs(cmsgpack.unpack(ARGV[9])) do
+  local names, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, a, b, c, d, claims = unpack(transaction)
+  local failed, lostName = failedChecks(names, tags)
+  if not failed and writesClaimed(puts, drops) then failed = tostring(#names) end
   failures[i] = failed or ''
   if claims == 1 then
     -- `pcall`, because this may fail when memory is short. A claim is only a hint.
@@ -146,35 +127,17 @@ for i = 1, count do
     end
   end
   if not failed then
-    local list = {}
-    for put = 1, puts do
-      list[2 * put - 1], list[2 * put], pos = unpackFields('>I2c0I4c0', batch, pos)
-    end
-    putMany(list)
-    list, pos = collect(drops, '>I2c0', pos)
-    callMany('DEL', list)
-    list, pos = collect(openAdds, '>I2c0', pos, true)
-    callMany('ZADD', list, openKey)
-    list, pos = collect(openDrops, '>I2c0', pos)
-    callMany('ZREM', list, openKey)
-    for _ = 1, openRanges do
-      local from, to
-      from, to, pos = unpackFields('>I2c0I2c0', batch, pos)
-      call('ZREMRANGEBYLEX', openKey, '[' .. from, '[' .. to)
-    end
-    list, pos = collect(stateAdds, '>I2c0', pos, true)
-    callMany('ZADD', list, stateKey)
-    list, pos = collect(stateDrops, '>I2c0', pos)
-    if callMany('ZREM', list, stateKey) < #list then dropFromLeaves(list) end
-    for _ = 1, appends do
-      local bytes
-      bytes, pos = unpackFields('>I4c0', batch, pos)
-      append(bytes)
-    end
+    putMany(puts)
+    callMany('DEL', drops)
+    callMany('ZADD', openAdds, openKey)
+    callMany('ZREM', openDrops, openKey)
+    for from = 1, #openRanges, 2 do call('ZREMRANGEBYLEX', openKey, openRanges[from], openRanges[from + 1]) end
+    callMany('ZADD', stateAdds, stateKey)
+    if callMany('ZREM', stateDrops, stateKey) < #stateDrops then dropFromLeaves(stateDrops) end
+    for _, bytes in ipairs(appends) do append(bytes) end
     sum[1], sum[2], sum[3], sum[4] = sum[1] + a, sum[2] + b, sum[3] + c, sum[4] + d
-    if puts + drops + openAdds + openDrops + openRanges + stateAdds + stateDrops + appends + a + b + c + d > 0 then applied = true end
+    applied = applied or #puts + #drops + #openAdds + #openDrops + #openRanges + #stateAdds + #stateDrops + #appends + a + b + c + d > 0
   end
-  pos = following
 end
 
 if keptCount then call('SET', keptKey, string.format('%.0f %.0f', keptCount, keptBytes)) end
@@ -182,7 +145,7 @@ if keptCount then call('SET', keptKey, string.format('%.0f %.0f', keptCount, kep
 if sum[1] + sum[2] + sum[3] + sum[4] > 0 then
   local limbs = { 0, 0, 0, 0 }
   local digest = call('GET', digestKey)
-  if digest then limbs = { unpackFields('>I4I4I4I4', digest) } end
+  if digest then limbs = { struct.unpack('>I4I4I4I4', digest) } end
   local carry = 0
   for i = 4, 1, -1 do
     local total = limbs[i] + sum[i] + carry

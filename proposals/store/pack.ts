@@ -4,41 +4,49 @@ import type { BatchOutcome, BatchTransaction } from "./backend.ts";
 /** A buffer that grows while it is written. `prefix` stands in front of every record name. */
 type Writer = { bytes: Buffer; at: number; readonly prefix: string };
 
-/** Packs a batch into one argument for compare-and-write.lua. Hundreds of small arguments would cost both sides more than all the rest. */
+/** The first bytes of MessagePack's values. A short text has its length in this byte. */
+const [SHORT_TEXT, SHORT_TEXT_MAX, TEXT, LIST, NUMBER] = [0xa0, 31, 0xdb, 0xdd, 0xce];
+const FIELDS = 15;
+/** Enough for a small batch, and small enough to come from the pool that Node keeps for buffers. */
+const FIRST_BYTES = 2048;
+
+/**
+ * Packs a batch into one argument for compare-and-write.lua, as MessagePack. Redis unpacks that in C, into lists that are the arguments of
+ * its commands already. Hundreds of small arguments would cost both sides more than all the rest, and so would a loop in Lua over each.
+ */
 export function packBatch(transactions: readonly BatchTransaction[], prefix: string): Buffer {
-  const writer: Writer = { bytes: Buffer.allocUnsafe(16 * 1024), at: 0, prefix };
-  u32(writer, transactions.length);
+  const writer: Writer = { bytes: Buffer.allocUnsafe(FIRST_BYTES), at: 0, prefix };
+  head(writer, LIST, transactions.length);
   for (const transaction of transactions) packTransaction(writer, transaction);
   return writer.bytes.subarray(0, writer.at);
 }
 
 function packTransaction(writer: Writer, { checks, claims, puts, drops, open, state, appends, digestDelta }: BatchTransaction): void {
-  const start = writer.at;
-  u32(writer, 0);
-  for (const list of [checks, puts, drops, open.adds, open.drops, open.upTo, state.adds, state.drops, appends]) u32(writer, list.length);
-  for (const shift of [96n, 64n, 32n, 0n]) u32(writer, digestDelta === 0n ? 0 : Number((digestDelta >> shift) & 0xffff_ffffn));
-  u8(writer, claims ? 1 : 0);
-  const body = writer.at;
-  for (const { name, tag } of checks) {
-    recordName(writer, name);
-    u8(writer, tag?.length ?? 0);
-    if (tag !== null) characters(writer, tag);
-  }
+  const { prefix } = writer;
+  head(writer, LIST, FIELDS);
+  head(writer, LIST, checks.length);
+  for (const { name } of checks) text(writer, name, prefix);
+  head(writer, LIST, checks.length);
+  for (const { tag } of checks) text(writer, tag ?? "");
+  head(writer, LIST, 2 * puts.length);
   for (const { name, bytes } of puts) {
-    recordName(writer, name);
+    text(writer, name, prefix);
     blob(writer, bytes);
   }
-  for (const name of drops) recordName(writer, name);
-  for (const member of open.adds) text(writer, member);
-  for (const member of open.drops) text(writer, member);
+  texts(writer, drops, prefix);
+  scored(writer, open.adds);
+  texts(writer, open.drops);
+  head(writer, LIST, 2 * open.upTo.length);
   for (const { from, to } of open.upTo) {
-    text(writer, from);
-    text(writer, to);
+    text(writer, from, "[");
+    text(writer, to, "[");
   }
-  for (const member of state.adds) text(writer, member);
-  for (const member of state.drops) text(writer, member);
+  scored(writer, state.adds);
+  texts(writer, state.drops);
+  head(writer, LIST, appends.length);
   for (const entry of appends) blob(writer, entry);
-  writer.bytes.writeUInt32BE(writer.at - body, start);
+  for (const shift of [96n, 64n, 32n, 0n]) head(writer, NUMBER, digestDelta === 0n ? 0 : Number((digestDelta >> shift) & 0xffff_ffffn));
+  head(writer, NUMBER, claims ? 1 : 0);
 }
 
 /** Reads the script's answer: `COUNTER|FAILED;FAILED;..`. */
@@ -52,48 +60,47 @@ export function parseOutcome(reply: string): BatchOutcome {
 
 function ensureRoom(writer: Writer, size: number): void {
   if (writer.at + size <= writer.bytes.length) return;
-  const larger = Buffer.allocUnsafe(Math.max(writer.bytes.length * 2, writer.at + size));
+  const larger = Buffer.allocUnsafe(Math.max(writer.bytes.length * 4, writer.at + size));
   writer.bytes.copy(larger, 0, 0, writer.at);
   writer.bytes = larger;
 }
 
-function u8(writer: Writer, value: number): void {
-  ensureRoom(writer, 1);
-  writer.bytes[writer.at++] = value;
+/** A first byte, and a length or number of 32 bits. */
+function head(writer: Writer, first: number, value: number): void {
+  ensureRoom(writer, 5);
+  writer.bytes[writer.at] = first;
+  writer.at = writer.bytes.writeUInt32BE(value, writer.at + 1);
 }
 
-function u16(writer: Writer, value: number): void {
-  assert(value < 2 ** 16, "a name of more than 65,535 characters");
-  u8(writer, value >>> 8);
-  u8(writer, value);
+function texts(writer: Writer, values: readonly string[], ahead = ""): void {
+  head(writer, LIST, values.length);
+  for (const value of values) text(writer, value, ahead);
 }
 
-function u32(writer: Writer, value: number): void {
-  ensureRoom(writer, 4);
-  writer.at = writer.bytes.writeUInt32BE(value, writer.at);
-}
-
-function recordName(writer: Writer, name: string): void {
-  u16(writer, writer.prefix.length + name.length);
-  characters(writer, writer.prefix);
-  characters(writer, name);
-}
-
-function text(writer: Writer, value: string): void {
-  u16(writer, value.length);
-  characters(writer, value);
+/** The arguments of ZADD: the score 0 before each member. */
+function scored(writer: Writer, members: readonly string[]): void {
+  head(writer, LIST, 2 * members.length);
+  for (const member of members) {
+    text(writer, "0");
+    text(writer, member);
+  }
 }
 
 /** Writes one character at a time. Nearly all names are short, and one call of a Buffer method costs as much as fifty characters. */
-function characters(writer: Writer, value: string): void {
-  ensureRoom(writer, value.length);
-  const { bytes, at } = writer;
-  for (let i = 0; i < value.length; i++) bytes[at + i] = value.charCodeAt(i);
-  writer.at = at + value.length;
+function text(writer: Writer, value: string, ahead = ""): void {
+  const length = ahead.length + value.length;
+  ensureRoom(writer, 5 + length);
+  const { bytes } = writer;
+  if (length > SHORT_TEXT_MAX) head(writer, TEXT, length);
+  else bytes[writer.at++] = SHORT_TEXT | length;
+  let { at } = writer;
+  for (let i = 0; i < ahead.length; i++) bytes[at++] = ahead.charCodeAt(i);
+  for (let i = 0; i < value.length; i++) bytes[at++] = value.charCodeAt(i);
+  writer.at = at;
 }
 
 function blob(writer: Writer, value: Uint8Array): void {
-  u32(writer, value.length);
+  head(writer, TEXT, value.length);
   ensureRoom(writer, value.length);
   writer.bytes.set(value, writer.at);
   writer.at += value.length;

@@ -11,7 +11,8 @@ import { createDice, type Dice } from "../../sim/random.ts";
 import { startRedis } from "../support/redis.ts";
 
 const PREFIX = "t\xe9st:";
-const NAMES = Array.from({ length: 12 }, (_, i) => `v:\xff${i}`);
+/** With the prefix they have 26 to 37 bytes: from 32 on, a text is packed in another way. */
+const NAMES = Array.from({ length: 12 }, (_, i) => `v:\xff${i}`.padEnd(21 + i, "."));
 const BATCHES = 300;
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
