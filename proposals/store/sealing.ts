@@ -28,9 +28,11 @@ export type Sealing = {
 /** For every store that is not simulated. */
 export const sealing: Sealing = {
   seal({ kind, name, tag }, record) {
-    const bytes = asBuffer(encodeRecord(kind, record, HEADER_BYTES));
-    bytes.write(tag, 0, TAG_BYTES, "latin1");
-    bytes.writeUInt32BE(checksum(name, bytes.subarray(HEADER_BYTES)), TAG_BYTES);
+    const bytes = encodeRecord(kind, record, HEADER_BYTES);
+    const sum = checksum(name, bytes, HEADER_BYTES);
+    // Most records are small, and the methods of a Buffer would cost more than their encoding.
+    for (let i = 0; i < TAG_BYTES; i++) bytes[i] = tag.charCodeAt(i);
+    for (let i = 0; i < 4; i++) bytes[TAG_BYTES + i] = sum >>> (24 - 8 * i);
     return bytes;
   },
   unseal({ kind, name }, bytes, known) {
@@ -88,10 +90,6 @@ export function createUnencodedSealing(): Sealing {
   };
 }
 
-function checksum(name: string, body: Uint8Array): number {
-  return crc32(body, checksumOfName(name));
-}
-
 /** The table for a CRC-32 that is computed byte by byte. */
 const CRC_OF_BYTE = Int32Array.from({ length: 256 }, (_, byte) => {
   let crc = byte;
@@ -99,10 +97,15 @@ const CRC_OF_BYTE = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** The CRC-32 of a binary string, as zlib computes it. Names are short: converting them to bytes for zlib costs far more than this loop. */
-function checksumOfName(name: string): number {
+/** Up to this many bytes, a loop is faster than a call of zlib. */
+const SHORT_BYTES = 128;
+
+/** The CRC-32 of a binary string and the bytes from `from` on, as zlib computes it. */
+function checksum(name: string, bytes: Uint8Array, from = 0): number {
   let crc = -1;
   for (let i = 0; i < name.length; i++) crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ name.charCodeAt(i)) & 255] as number);
+  if (bytes.length - from > SHORT_BYTES) return crc32(bytes.subarray(from), ~crc >>> 0);
+  for (let i = from; i < bytes.length; i++) crc = (crc >>> 8) ^ (CRC_OF_BYTE[(crc ^ (bytes[i] as number)) & 255] as number);
   return ~crc >>> 0;
 }
 

@@ -3,20 +3,21 @@ import type { Command, Expectation } from "../../protocol/types.ts";
 
 /** SHA-256 of a request's commands, in hex. Only equal commands have equal fingerprints. */
 export function fingerprintOf(commands: readonly Command[]): string {
-  const hash = createHash("sha256");
+  const hash: Hash = { sum: createHash("sha256"), text: "" };
   for (const command of commands) addCommand(hash, command);
-  return hash.digest("hex");
+  return hash.sum.update(hash.text, "latin1").digest("hex");
 }
 
-type Hash = ReturnType<typeof createHash>;
+/** `text` is not in `sum` yet: an update costs more than a short text. */
+type Hash = { readonly sum: ReturnType<typeof createHash>; text: string };
 
 function add(hash: Hash, part: string | Uint8Array | null): void {
-  if (part === null) {
-    hash.update("n;");
-    return;
+  if (part === null) hash.text += "n;";
+  else if (typeof part === "string") hash.text += `${part.length}:${part}`;
+  else {
+    hash.sum.update(`${hash.text}${part.length}:`, "latin1").update(part);
+    hash.text = "";
   }
-  hash.update(`${part.length}:`);
-  typeof part === "string" ? hash.update(part, "latin1") : hash.update(part);
 }
 
 function addExpectation(hash: Hash, expect: Expectation): void {
