@@ -4,7 +4,7 @@ import { decodeMembers } from "../../protocol/members.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { changeBytes, countNext, FIRST_AT_ONCE } from "../core/at-once.ts";
 import { isCopying, MEMBERS_KEY } from "../core/context.ts";
-import type { Store } from "../ports.ts";
+import { DamagedRecord, type Store } from "../ports.ts";
 
 /** The key, its state, and how long its lease lasts; 0 without one, or if the lease has ended. */
 export type BackupEntry = readonly [Key, KeyState, number];
@@ -53,7 +53,11 @@ export async function* takeBackup(store: BackupSource, isForgetting: boolean): A
       position = changes.at(-1)?.position ?? newest;
     }
   }
-  const [members] = await store.read("value", [MEMBERS_KEY]);
+  const [members] = await store.read("value", [MEMBERS_KEY]).catch((error: unknown) => {
+    // A backup may be the only way out for a replica with damaged members. Without forgetting it needs nothing of them.
+    if (error instanceof DamagedRecord && !isForgetting) return [];
+    throw error;
+  });
   const floor = members?.value == null ? 0 : (decodeMembers(members.value).forgetting?.floor ?? 0);
   if ((await epochOfCopy(store)) !== copiedIn) throw thrownAway();
   if (floor > 0 && !isForgetting)

@@ -117,14 +117,22 @@ export const forgetting: readonly Mutant[] = [
       {
         file: "proposals/backup/take.ts",
         from: "let position = await store.lastChange();",
-        to: 'let position = await store.lastChange();\n  const [members] = await store.read("value", [MEMBERS_KEY]);',
+        to: 'let position = await store.lastChange();\n  const [early] = await store.read("value", [MEMBERS_KEY]);',
       },
       {
         file: "proposals/backup/take.ts",
-        from: '  const [members] = await store.read("value", [MEMBERS_KEY]);\n  const floor',
-        to: "  const floor",
+        from: "members?.value == null ? 0 : (decodeMembers(members.value)",
+        to: "members?.value == null ? 0 : (decodeMembers(early?.value ?? members.value)",
       },
     ],
     tests: [testRef("server/backup: FORGETTING 10")],
   },
+  mutant(
+    "F",
+    "a backup without a floor is completed after forgetting has begun",
+    "proposals/backup/take.ts",
+    "floor > 0 && !isForgetting",
+    "floor < 0 && !isForgetting",
+    "server/backup: FORGETTING 10: a backup that began",
+  ),
 ];

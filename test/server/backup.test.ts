@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { after, describe, test } from "node:test";
 import { DIGEST_MODULUS } from "../../proposals/store/backend.ts";
 import { addHash, type DigestSum, digestOfSum, hashOfState } from "../../proposals/store/digest.ts";
@@ -230,6 +231,15 @@ describe("a backup", () => {
     await assert.rejects(async () => {
       for await (const piece of lines) assert.doesNotMatch(`${piece}`, /"end"/);
     }, /began to forget deleted keys during this backup/);
+  });
+
+  test("a replica whose members are damaged gives its keys, unless the backup needs their floor", async () => {
+    const disk = createMemoryDisk();
+    const store = openMemoryStore({ disk, processId: "p" });
+    await write(store, { k: "v", "": `${Buffer.from(encodeMembers(noMembers))}` });
+    disk.records.get("v:")?.fill(0, 20, 22);
+    assert.match(`${await buffer(backupLines(store, head))}`, /"key":"k".*"end"/s);
+    await assert.rejects(buffer(backupLines(store, { ...head, epoxyBackup: FORMAT })), /damaged/);
   });
 
   test("a Redis that would not keep what is restored is left empty", async (t) => {
