@@ -96,7 +96,9 @@ function executedByText(ledger: Ledger): Map<string, Executed[]> {
   for (const [id, atMs] of ledger.executed) {
     const value = ledger.decided.get(id)?.value ?? "nop";
     if (value === "nop") continue;
-    for (const { commands, idempotency } of value.entries) {
+    for (const [at, { commands, idempotency }] of value.entries.entries()) {
+      // A request and its repetition may wait for the same instance. The row of the first answers the second.
+      if (idempotency !== null && value.entries.findIndex((entry) => entry.idempotency?.key === idempotency.key) < at) continue;
       // Answered from the first one's row, or too old: it did nothing.
       if (idempotency !== null && ledger.rows.get(idempotency.key) !== id) {
         ledger.world.cover.count("idempotency key", ledger.rows.has(idempotency.key) ? "several instances" : "lapsed");

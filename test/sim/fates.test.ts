@@ -44,3 +44,18 @@ test("one that was refused happened only where nothing else explains what was ex
   assert.deepEqual(fatesOf([refused, unheard, answered], [10, 20]), ["never", "by 20", "by 20"]);
   assert.deepEqual(fatesOf([refused, answered], [10, 20]), ["by 20", "by 20"]);
 });
+
+test("a request and its repetition in one instance are one execution, and two plain ones are two", () => {
+  for (const [idempotencyKey, violation] of [
+    ["i1", undefined],
+    [null, "I13"],
+  ] as const) {
+    const ledger = ledgerWith([10]);
+    const entry = { commands, idempotency: idempotencyKey === null ? null : { key: idempotencyKey } };
+    ledger.decided.set(1 as InstanceId, { value: { entries: [entry, entry] }, deps: [], epoch: 1 } as never);
+    ledger.rows.set("i1", 1 as InstanceId);
+    const ask = { kind: "propose", commands, idempotencyKey } as const;
+    createFates(ledger, [[{ number: 0, client: 0, site: 1, ask, startMs: 0, endMs: null, heard: unheard }]]);
+    assert.equal(ledger.world.violation?.invariant, violation);
+  }
+});
