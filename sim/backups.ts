@@ -2,11 +2,14 @@
  * A slow backup amid the faults of a run, and a new cluster that begins with it. I24: the backup has the keys of one moment, and no version that
  * its source had given comes again. FORGETTING step 10.
  */
+import { crc32 } from "node:zlib";
 import { type Origin, restoreKeys } from "../proposals/backup/restore.ts";
 import { type BackupEntry, takeBackup } from "../proposals/backup/take.ts";
+import { recordName } from "../proposals/store/keys.ts";
 import { createMemoryDisk, openMemoryStore } from "../proposals/store/memory.ts";
 import { EpoxyError } from "../protocol/errors.ts";
-import type { CommandResult, Key, KeyState } from "../protocol/types.ts";
+import { isEnded } from "../protocol/leases.ts";
+import type { CommandResult, Key, KeyState, LeaseId, LeaseState } from "../protocol/types.ts";
 import { createCluster } from "./cluster.ts";
 import type { Ledger, Mirror } from "./invariants/ledger.ts";
 import type { Dice } from "./random.ts";
@@ -52,6 +55,8 @@ async function take(world: World, dice: Dice, { process, mirror }: { process: Pr
       if (page.done === true) {
         const found = describe(new Map(entries.map(([key, state]) => [key, state])));
         if (!moments.has(found)) violate(world, "I24", `datacenter ${mirror.site.number} never had the keys of its backup: ${found}`);
+        const [key] = entries.find(([, { lease }, ttlMs]) => lease !== undefined && ttlMs === 0 && hasLease(mirror, lease)) ?? [];
+        if (key !== undefined) violate(world, "I24", `the backup says that the lease of ${key} has ended, and its source has the lease`);
         world.cover.count("backup", moments.size > 1 ? "taken while keys changed" : "taken at rest");
         return { entries, versions, restores: 0, floor: forgetting ? page.value.floor : null };
       }
@@ -66,11 +71,17 @@ async function take(world: World, dice: Dice, { process, mirror }: { process: Pr
   }
 }
 
+function hasLease({ site }: Mirror, lease: LeaseId): boolean {
+  const name = recordName("lease", lease);
+  const bytes = site.disk.records.get(name);
+  return bytes !== undefined && !isEnded(site.sealing.unseal({ kind: "lease", name }, bytes).record as LeaseState);
+}
+
 /** Without deleted keys: a backup keeps those that are forgotten while it is taken. */
 function describe(keys: ReadonlyMap<string, KeyState>): string {
   const present = [...keys].filter(([key, { value }]) => key !== "" && value !== null);
   return present
-    .map(([key, { version, lease }]) => `${key} ${version} ${lease ?? ""}`)
+    .map(([key, { value, version, lease }]) => `${key} ${version} ${lease ?? ""} ${crc32(value as Uint8Array)}`)
     .sort()
     .join();
 }
@@ -78,7 +89,11 @@ function describe(keys: ReadonlyMap<string, KeyState>): string {
 /** Restores it in a world of its own, and reads and writes every key there. What is wrong is a violation of `world`. */
 export async function judgeRestore(world: World, backup: Backup): Promise<void> {
   const next = createWorld(world.dice.fork("restore").id());
-  await runUntil(next, restoreAndWrite(next, backup));
+  const isOver = await runUntil(
+    next,
+    restoreAndWrite(next, backup).then(() => true),
+  );
+  if (isOver === null) violate(next, "I19", "it never ends");
   if (next.violation !== null) violate(world, next.violation.invariant, `after a restore: ${next.violation.message}`);
   world.cover.count("backup", (backup.floor ?? 0) > 0 ? "restored with a floor" : "restored");
 }
@@ -120,6 +135,7 @@ function isRestored(read: CommandResult | undefined, entry: BackupEntry | undefi
   const [, { value, version, lease }, ttlMs] = entry;
   // The new cluster deletes the keys of leases that had ended.
   if (lease !== undefined && ttlMs === 0 && read.value === null) return true;
+  if (lease !== (read.kind === "leasedValue" ? read.lease : undefined)) return false;
   return (
     read.version === version && (value === null || read.value === null ? value === read.value : Buffer.compare(value, read.value) === 0)
   );

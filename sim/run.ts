@@ -98,6 +98,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     keepsStacks: keepsLines,
     isNarrow: plan.workload.valueBytes > 0,
     hoursPass: plan.faults.hours > 0,
+    daysPass: plan.workload.forgetting,
   });
   const upgrade = planUpgrade(world, plan.workload.forgetting);
   try {

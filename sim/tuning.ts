@@ -21,8 +21,9 @@ const LIMITS = {
   lagMax: 30,
 } as const;
 
-/** Where hours pass they are closed, one a second. */
-const HOURLY = { bucketsEveryMs: 1_000, forgettingHours: 2, forgettingEveryMs: 300 } as const;
+/** Where hours pass they are closed, one a second. Days of forgetting need the newest closed hour, too. */
+const HOURLY = { bucketsEveryMs: 1_000 } as const;
+const DAILY = { ...HOURLY, forgettingHours: 2, forgettingEveryMs: 300 } as const;
 
 /** What goes page by page: in some runs there is more than one, of so many each. */
 const PAGES = [
@@ -35,15 +36,21 @@ const PAGE_CHANCE = 0.1;
 const SMALL = 256;
 const SIZES = ["requestBytesMax", "batchBytesMax", "pageBytesMax", "fetchBytesMax", "recoveriesBytesMax"] as const;
 
-type Tuning = { readonly dice: Dice | null; readonly keepsStacks: boolean; readonly isNarrow?: boolean; readonly hoursPass?: boolean };
+type Tuning = {
+  readonly dice: Dice | null;
+  readonly keepsStacks: boolean;
+  readonly isNarrow?: boolean;
+  readonly hoursPass?: boolean;
+  readonly daysPass?: boolean;
+};
 
 /** For the time of a run; without dice every page is as in a server. @returns what puts back how it was */
-export function tune({ dice, keepsStacks, isNarrow = false, hoursPass = false }: Tuning): () => void {
+export function tune({ dice, keepsStacks, isNarrow = false, hoursPass = false, daysPass = false }: Tuning): () => void {
   const { stackTraceLimit } = Error;
   const before = { ...limits };
   const pages = dice === null ? [] : PAGES.filter(() => dice.chance(PAGE_CHANCE)).map((name) => [name, dice.between(3, 12)]);
   const sizes = isNarrow ? SIZES.map((name) => [name, limits[name] / SMALL]) : [];
-  Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
+  Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, daysPass ? DAILY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
   // Nobody reads the stacks of refusals, and they take a tenth of the time.
   if (!keepsStacks) Error.stackTraceLimit = 0;
   return () => {

@@ -46,7 +46,7 @@ export type Mirror = {
   /** The highest version of each key that it has given by itself. */
   readonly versions: Map<string, number>;
   readonly keys: Map<string, KeyState>;
-  /** Called after each transaction that has changed `keys`. */
+  /** Called after each transaction that has put one of `keys`. */
   onKeys: () => void;
   /** As far as it has executed changes of them, with the virtual time at which it heard of each. */
   members: ReadonlyMap<ReplicaId, number>;
