@@ -16,6 +16,7 @@ export function registerDataCommands(program: Command): void {
     .option("--if-absent", "write only if the key is absent")
     .option("--if-exists", "write only if the key exists")
     .option("--if-version <version>", "write only if the key has this version")
+    .option("--lease <id>", "delete the key when this lease ends; exit code 3 if it has ended")
     .option("--idempotency-key <key>", "a repetition with the same idempotency key returns the first result")
     .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put photo - < photo.jpg")
     .action(async (...all) => (await import("./put.ts")).put(...all));

@@ -11,9 +11,9 @@ type Options = {
   readonly idempotencyKey?: string;
 };
 
-export const put = withClient<Options>(async ({ client, options, json: asJson }, [key = "", value = ""]) => {
+export const put = withClient<Options & { readonly lease?: string }>(async ({ client, options, json: asJson }, [key = "", value = ""]) => {
   const bytes = value === "-" ? await readInput("-") : value;
-  const answer = await client.put(keyOf(key, options), bytes, conditions(options));
+  const answer = await client.put(keyOf(key, options), bytes, { ...conditions(options), lease: options.lease });
   if (asJson) json(answer);
   else line(`ok, version ${answer.version}, instance ${answer.instance}`);
   return exit.done;

@@ -34,17 +34,26 @@ test("a lock is held while its command runs, which gives the exit code", async (
   await until("the lock is free", async () => (await cluster.read(1, "report")) === null);
 });
 
-test("a lease is granted, renewed, listed and revoked", async (t) => {
+test("a lease is granted, given a key, renewed, listed and revoked", async (t) => {
   const { places } = await servedCluster(t);
-  const run = (...args: string[]) => runCli(["lease", ...args, "--api", places[0].apiUrl], { env });
+  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
+  const run = (...args: string[]) => at("lease", ...args);
   const granted = await run("grant", "--ttl", "600");
   const id = granted.stdout.trim();
   assert.match(id, /^[0-9a-f]{32}$/, granted.stderr);
+  assert.equal((await at("put", "worker", "here", "--lease", id)).code, 0);
+  assert.equal(JSON.parse((await at("get", "worker", "--json")).stdout).lease, id);
+  // An unset variable of a script must not write a key that stays for ever.
+  const unset = await at("put", "other", "here", "--lease", "");
+  assert.deepEqual([unset.code, /lease/i.test(unset.stderr)], [1, true], unset.stderr);
   assert.equal((await run("renew", id)).code, 0);
   assert.match((await run("list")).stdout, new RegExp(`^${id}\t600\t(600|5\\d\\d)\n$`));
   assert.equal((await run("revoke", id)).code, 0);
   assert.equal((await run("revoke", id)).code, 3);
   assert.equal((await run("renew", id)).code, 3);
+  const late = await at("put", "worker", "again", "--lease", id);
+  assert.deepEqual([late.code, /the lease has ended/.test(late.stderr)], [3, true], late.stderr);
+  for (const key of ["worker", "other"]) assert.equal((await at("get", key)).code, 3);
   assert.equal((await run("list")).stdout, "");
   assert.equal((await run("grant", "--ttl", "1")).code, 2);
 });
