@@ -30,7 +30,7 @@ export function registerClusterCommands(program: Command): void {
   program
     .command("restore <file>")
     .description("write a backup (- for standard input) into an empty Redis, to start a new cluster with it")
-    .option("--redis <url>", "the empty Redis (or EPOXY_REDIS, or REDIS_URL)")
+    .option("--redis <url>", "the empty Redis, with appendonly yes and appendfsync always (or EPOXY_REDIS, or REDIS_URL)")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
