@@ -97,10 +97,14 @@ function turnClock({ ledger }: FaultDeps, dice: Dice, site: Site, { wrongClock }
   site.wallSkewMs = isAlone(ledger, site) ? 0 : skewMs;
 }
 
-/** The only voter has nothing to compare its clock with, so that clock must be right: spec/KEYS.md, "The time". */
+/**
+ * The only voter has nothing to compare its clock with, so that clock must be right: spec/KEYS.md, "The time". That lasts until each of its
+ * processes knows of the other voters.
+ */
 function isAlone({ chain, mirrors }: Ledger, site: Site): boolean {
-  const voters = chain.at(-1)?.voters ?? [];
-  return voters.length === 1 && mirrors.get(site.number)?.replica?.self === voters[0];
+  const self = mirrors.get(site.number)?.replica?.self;
+  const links = [chain.at(-1), ...running(site, "any").map(({ replica }) => chain[replica.report().epoch - 1])];
+  return links.some((link) => link?.voters.length === 1 && link.voters[0] === self);
 }
 
 /** Some at once, so that hours of idempotency keys are closed within a run. */

@@ -58,6 +58,11 @@ describe("seeds", { concurrency: SHARDS }, () => {
   }
 });
 
+test("no clock is turned wrong while a server still takes its datacenter for the only voter", async () => {
+  const { violation } = await runSeed({ seed: 66_000_148, replicas: 3, operations: 30, leases: true, forgetting: true });
+  assert.equal(violation, null);
+});
+
 describe("one seed is one run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
