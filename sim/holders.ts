@@ -29,7 +29,7 @@ async function live(deps: HolderDeps, name: string, state: { readonly isOver: bo
   const rate = drawRate(dice);
   for (let lives = 1; !state.isOver && world.violation === null; lives++) {
     const ttlMs = dice.pick([2_000, 2_000, 3_000, TTL_MS_MAX]);
-    const holder = await getLease(deps, dice, { name: `${name}, life ${lives}`, ttlMs, rate });
+    const holder = await getLease(deps, dice, { name: `${name}, life ${lives}`, ttlMs, rate, state });
     if (holder === null) await pause(world, 500 + 1_000 * dice.next());
     else await hold(deps, dice, { holder, ttlMs, rate, state });
   }
@@ -40,11 +40,12 @@ type Life = { readonly holder: Holder; readonly ttlMs: number; readonly rate: nu
 /** The time from a request that was sent at `sentMs`, by the holder's own clock. */
 const sureUntil = (sentMs: number, ttlMs: number, rate: number) => sentMs + (SURE_SHARE * ttlMs) / rate;
 
-async function getLease(deps: HolderDeps, dice: Dice, given: { readonly name: string; readonly ttlMs: number; readonly rate: number }) {
+async function getLease(deps: HolderDeps, dice: Dice, given: Omit<Life, "holder"> & { readonly name: string }) {
   const { world, trust } = deps;
-  const { name, ttlMs, rate } = given;
+  const { name, ttlMs, rate, state } = given;
   const sentMs = trueMs(world);
-  for (let tries = 0; tries < 3; tries++) {
+  // A holder that has died asks no more: the time of L3 counts from its death.
+  for (let tries = 0; tries < 3 && !state.isOver; tries++) {
     const found = await ask(deps, dice, (replica) => replica.grantLease({ ttlMs, idempotencyKey: name, timeoutMs: ttlMs }));
     if (typeof found !== "object") continue;
     const holder: Holder = { name, lease: found.lease, sureUntilMs: sureUntil(sentMs, ttlMs, rate), hasEndedIt: false };

@@ -63,6 +63,11 @@ test("no clock is turned wrong while a server still takes its datacenter for the
   assert.equal(violation, null);
 });
 
+test("a holder that has died does not ask for its lease again", async () => {
+  const { violation } = await runSeed({ seed: 68_003_746, replicas: 3, operations: 30, leases: true });
+  assert.equal(violation, null);
+});
+
 describe("one seed is one run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
