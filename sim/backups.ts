@@ -10,6 +10,7 @@ import { createMemoryDisk, openMemoryStore } from "../proposals/store/memory.ts"
 import { EpoxyError } from "../protocol/errors.ts";
 import { isEnded } from "../protocol/leases.ts";
 import type { CommandResult, Key, KeyState, LeaseId, LeaseState } from "../protocol/types.ts";
+import { sameBytes } from "../protocol/value.ts";
 import { createCluster } from "./cluster.ts";
 import type { Ledger, Mirror } from "./invariants/ledger.ts";
 import type { Dice } from "./random.ts";
@@ -136,9 +137,7 @@ function isRestored(read: CommandResult | undefined, entry: BackupEntry | undefi
   // The new cluster deletes the keys of leases that had ended.
   if (lease !== undefined && ttlMs === 0 && read.value === null) return true;
   if (lease !== (read.kind === "leasedValue" ? read.lease : undefined)) return false;
-  return (
-    read.version === version && (value === null || read.value === null ? value === read.value : Buffer.compare(value, read.value) === 0)
-  );
+  return read.version === version && sameBytes(value, read.value);
 }
 
 async function* entriesOf(backup: Backup): AsyncGenerator<BackupEntry, Origin> {

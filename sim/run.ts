@@ -103,7 +103,6 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const upgrade = planUpgrade(world, plan.workload.forgetting);
   try {
     const backup = await runUntil(world, story({ world, cluster, observer, plan, history, upgrade }));
-    upgrade.end();
     if (backup !== null && world.violation === null) await judgeRestore(world, backup);
   } catch (error) {
     onRejection(error);
