@@ -10,6 +10,7 @@ import { CommandError } from "../exit.ts";
 import { launcher } from "../package-root.ts";
 import { tlsSettings } from "./certificates.ts";
 import { apiUrl, type DatacenterPlace, host, type Layout, peerUrl, redisUrl } from "./layout.ts";
+import { asEpoxyUser, writeRedisFiles } from "./redis-files.ts";
 import type { ProcessSpec } from "./supervised.ts";
 
 export type ProcessKind = "server" | "worker" | "redis" | "temporal";
@@ -36,23 +37,7 @@ export function findPrograms(): Programs {
 export function redisSpec(programs: Programs, layout: Layout, place: DatacenterPlace): ProcessSpec {
   const data = join(place.folder, "redis");
   mkdirSync(data, { recursive: true, mode: 0o700 });
-  const conf = join(place.folder, "redis.conf");
-  const settings = [
-    `bind ${host}`,
-    `port ${place.redisPort}`,
-    "protected-mode yes",
-    `dir ${JSON.stringify(data)}`,
-    "appendonly yes",
-    "appendfsync always",
-    "maxmemory-policy noeviction",
-    // Each rewrite of the log takes a core for seconds from all datacenters of this machine. So rewrites are rare, at different sizes in
-    // each datacenter, and uncompressed. The log may not grow too large either, because a restart reads all of it, at 30 to 60 MB a second.
-    `auto-aof-rewrite-min-size ${64 + 32 * place.number}mb`,
-    "rdbcompression no",
-    'save ""',
-    "daemonize no",
-  ];
-  writeFileSync(conf, `${settings.join("\n")}\n`);
+  const conf = writeRedisFiles({ folder: place.folder, data, port: place.redisPort, allowsAnonymous: true });
   return {
     name: `${place.name} redis`,
     command: programs.redis,
@@ -111,7 +96,7 @@ function shared(layout: Layout, place: DatacenterPlace): string[] {
     cluster: clusterName,
     "api-url": apiUrl(place),
     "peer-url": peerUrl(place),
-    redis: redisUrl(place),
+    redis: asEpoxyUser(redisUrl(place)),
     temporal: `${host}:${layout.temporalPort}`,
     "temporal-namespace": namespace,
     ...(place.tlsFolder === null ? {} : tlsSettings(place.tlsFolder)),

@@ -4,12 +4,13 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { redisPasswords as secrets } from "../../cli/dev/redis-files.ts";
 import { LOGGED } from "../../proposals/store/durability.ts";
 import { openRedisStore } from "../../proposals/store/redis.ts";
 import { askRedis } from "../../proposals/store/redis-probe.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import { spansOf } from "../support/doc-blocks.ts";
-import { deployed, secrets, startRedis } from "../support/redis.ts";
+import { deployed, startRedis } from "../support/redis.ts";
 import { changeExample, recordExamples } from "../support/wire-examples.ts";
 import { increment, instance } from "./store-harness.ts";
 

@@ -1,10 +1,11 @@
 /** One more datacenter beside a test cluster: its own Redis, one server, one worker. It waits as `joining` until somebody adds it. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { type Api, apiAt, eventually, patienceMs } from "./api.ts";
 import { launcher, type TestCluster } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
-import { startRedis, type TestRedis } from "./redis.ts";
+import { startShippedRedis, type TestRedis } from "./redis.ts";
 
 export type TestDatacenter = {
   readonly name: string;
@@ -25,12 +26,12 @@ export async function startDatacenter(
   name: string,
   given: { readonly redis?: TestRedis; readonly serverArgs?: readonly string[] } = {},
 ): Promise<TestDatacenter> {
-  const redis = given.redis ?? (await startRedis());
+  const redis = given.redis ?? (await startShippedRedis());
   const [apiPort = 0, peerPort = 0] = await freePorts(2);
   const apiUrl = `http://127.0.0.1:${apiPort}`;
   const peerUrl = `http://127.0.0.1:${peerPort}`;
   const { address, namespace } = cluster.view.temporal;
-  const shared = ["--name", name, "--api-url", apiUrl, "--peer-url", peerUrl, "--redis", redis.url, "--temporal", address];
+  const shared = ["--name", name, "--api-url", apiUrl, "--peer-url", peerUrl, "--redis", asEpoxyUser(redis.url), "--temporal", address];
   let said = "";
   const run = (...args: string[]): ChildProcess => {
     const child = spawn(process.execPath, [launcher, ...args, ...shared, "--temporal-namespace", namespace], {

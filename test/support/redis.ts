@@ -1,12 +1,12 @@
 /** A real Redis for a test, with the durability that Epoxy asks of one. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { writeRedisFiles } from "../../cli/dev/redis-files.ts";
 import { findRedis } from "../../scripts/tools.mjs";
 import { freePort } from "./ports.ts";
 
@@ -37,23 +37,14 @@ export type StartRedisOptions = {
   readonly configuration?: (folder: string) => string;
 };
 
-/** The passwords of `deployed`, by user. */
-export const secrets = { epoxy: "an-acl-secret-of-this-test", operator: "another-secret-of-this-test" };
-
-/** Puts the files of deploy/redis there, changed only where each operator has to. @returns the path of the configuration */
+/** Installs the files of deploy/redis as an operator does: the default user cannot log in. @returns the path of the configuration */
 export function deployed(folder: string, { data = folder, port = 6379 } = {}): string {
-  const copy = (name: string, changes: Readonly<Record<string, string>>) => {
-    let text = readFileSync(new URL(`../../deploy/redis/${name}`, import.meta.url), "utf8");
-    for (const [from, to] of Object.entries(changes)) {
-      if (!text.includes(from)) throw new Error(`deploy/redis/${name} has no ${from}`);
-      text = text.replace(from, to);
-    }
-    const path = join(folder, name);
-    writeFileSync(path, text);
-    return path;
-  };
-  copy("users.acl", { SECRET: secrets.epoxy, ANOTHER: secrets.operator });
-  return copy("redis.conf", { "/etc/redis/": `${folder}/`, "/var/lib/redis": data, "port 6379": `port ${port}` });
+  return writeRedisFiles({ folder, data, port, allowsAnonymous: false });
+}
+
+/** A Redis as `epoxy dev` runs it. Epoxy connects with `asEpoxyUser(redis.url)`, and the test itself with `redis.url`. */
+export function startShippedRedis(args: readonly string[] = []): Promise<TestRedis> {
+  return startRedis({ args, configuration: (folder) => writeRedisFiles({ folder, data: folder, port: 6379, allowsAnonymous: true }) });
 }
 
 /** Starts redis-server on a free port of the loopback. @throws Error where it is not installed or does not come up */

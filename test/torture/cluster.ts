@@ -81,7 +81,6 @@ export async function startTortureCluster(datacenters: number, { signed = false,
   const preloads = [
     new URL("failpoints/hook.mjs", import.meta.url),
     new URL("failpoints/clock.mjs", import.meta.url),
-    new URL("failpoints/redis-user.mjs", import.meta.url),
     new URL("../support/builds/newer.mjs", import.meta.url),
   ].map(({ href }) => href);
   // A local cluster takes secrets away from its processes' environment: each puts this one back before it reads its settings.

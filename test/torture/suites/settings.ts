@@ -1,11 +1,10 @@
 /** Redis as operators set it up, and a datacenter whose Redis has just been told to keep a log. */
 
-import { writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { redisUrl } from "../../../cli/dev/layout.ts";
 import { askRedis } from "../../../proposals/store/redis-probe.ts";
-import { deployed, secrets } from "../../support/redis.ts";
+import { deployed } from "../../support/redis.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { cutToSynced, lacksCompiler } from "../disk/synced.ts";
 import { answersAtAll, inTurn, readyAgain } from "../faults.ts";
@@ -17,7 +16,7 @@ export const cases: readonly TortureCase[] = [
   {
     fault: 3,
     name: "redis-as-deployed",
-    what: "each Redis gets the files of deploy/redis, and then all of them are restarted again and again",
+    what: "the default user of each Redis is disabled, as in deploy/redis, and then all of them are restarted repeatedly",
     seconds: 30,
     spoils: true,
     async inject(run) {
@@ -40,10 +39,9 @@ export const cases: readonly TortureCase[] = [
 ];
 
 async function deploy({ cluster }: Run, datacenter: number): Promise<void> {
-  const { folder, name, redisPort } = cluster.place(datacenter);
+  const { folder, redisPort } = cluster.place(datacenter);
   await cluster.stop(datacenter);
   deployed(folder, { data: join(folder, "redis"), port: redisPort });
-  writeFileSync(join(dirname(cluster.failpointFile(datacenter, "server")), `${name}.redis-user`), `epoxy:${secrets.epoxy}`);
   cluster.start(datacenter);
 }
 
