@@ -86,6 +86,10 @@ export type ReplicaReport = {
   readonly quorum: boolean;
   /** The reasons why it does not serve proposals, in words; empty when it does. */
   readonly problems: readonly string[];
+  /** The permissions that its store lacks. The replica is ready despite them. */
+  readonly warnings?: readonly string[];
+  /** Why its store cannot hold leases; null if it can. */
+  readonly leaseProblem?: string | null;
   /** Instances with a record that are not executed here. */
   readonly openInstances: number;
   /** How long the oldest undecided instance has been known to this process; 0 without any. */

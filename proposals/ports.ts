@@ -155,7 +155,19 @@ export type Meter = {
   observe(name: string, value: number, labels?: Readonly<Record<string, string>>): void;
 };
 
+/** What the stores of this datacenter and of its peers are not permitted to do. Each text says what is wrong and what to do. */
+export type StorePermissions = {
+  /** Every permission that this datacenter's store lacks. */
+  warnings(): readonly string[];
+  /** Why this datacenter cannot store leases; null if it can. */
+  ownLeaseProblem(): string | null;
+  /** Why another datacenter cannot store leases; null if none has said so. Resolves well within `timeoutMs`. */
+  peerLeaseProblem(timeoutMs: number): Promise<string | null>;
+};
+
 export type Ports = {
+  /** Absent for a store without access control. */
+  readonly permissions?: StorePermissions;
   readonly store: Store;
   readonly peers: Peers;
   readonly clock: Clock;

@@ -48,6 +48,7 @@ import { recover } from "./recovery/recover.ts";
 import { openInstances, stuckFor } from "./recovery/sweep.ts";
 import { createStop } from "./stop.ts";
 import { within } from "./timers.ts";
+import { assertStoresLeases } from "./write/lease-permissions.ts";
 import { propose } from "./write/propose.ts";
 import { timeToTell } from "./write/stamps.ts";
 
@@ -77,7 +78,10 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     grantLease: (input) => grantLease(ctx, input),
     renewLease: (input) => renewLease(ctx, input),
     endLease: (input) => endLease(ctx, input),
-    lease: (id) => lease(ctx, id),
+    async lease(id) {
+      assertStoresLeases(ctx);
+      return lease(ctx, id);
+    },
     leases: (after, limit) => leases(ctx, after, limit),
     leaseKeys: (id, after, limit) => leaseKeys(ctx, id, after, limit),
     handle: (envelope) => handleEnvelope(ctx, envelope),
@@ -289,6 +293,8 @@ function report(ctx: Context): ReplicaReport {
     }),
     quorum,
     problems,
+    warnings: ctx.permissions?.warnings() ?? [],
+    leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
     openInstances: open.count,
     oldestUndecidedMs: open.oldestUndecidedMs,
     inFlight: ctx.answers.size,

@@ -9,11 +9,13 @@ import { Contradiction } from "../protocol/assert.ts";
 import { type Hosts, hostname } from "./access/hosts.ts";
 import { buildName } from "./build-name.ts";
 import { systemClock, systemRandom } from "./clock.ts";
+import { createOthers, type Others } from "./console/others.ts";
 import { createHttpPeers, type HttpPeers } from "./peers/client.ts";
 import { type ConnectPeer, createConnectPeer } from "./peers/connect.ts";
 import { createWanDelays } from "./peers/wan.ts";
 import { createFitness, type Fitness, keepChecking } from "./redis/fitness.ts";
 import { openStore } from "./redis/open-store.ts";
+import { createPermissions, type Permissions, repeatCheck } from "./redis/permissions.ts";
 import { followSettings } from "./settings/follow.ts";
 import type { Settings } from "./settings/settings.ts";
 import { createLogger, printableUrl } from "./telemetry/log.ts";
@@ -32,6 +34,9 @@ export type Parts = {
   readonly metrics: Metrics;
   readonly store: RedisStore;
   readonly fitness: Fitness;
+  readonly permissions: Permissions;
+  /** Asks other datacenters about their permissions. null in a worker, which takes no lease requests. */
+  readonly others: Others | null;
   readonly connectPeer: ConnectPeer;
   readonly peers: HttpPeers;
   readonly temporal: Temporal;
@@ -52,7 +57,13 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const { meter } = metrics;
   const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
   const fitness = createFitness(log, (why) => replica?.setUnfit(why));
-  const store = await openStore({
+  const permissions = createPermissions({
+    log,
+    check: () => store.checkPermissions(),
+    report: () => replica?.report() ?? null,
+    leaseProblemAt: async (member) => (await others?.leaseProblemAt(member)) ?? null,
+  });
+  const store: RedisStore = await openStore({
     url: settings.redisUrl,
     processId: `${role}-${process.pid}`,
     log,
@@ -60,10 +71,13 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       const redis = printableUrl(settings.redisUrl);
       if (!isReachable) return log.warn({ redis }, "Redis cannot be reached: until it is, this replica does not vote");
       fitness.judge(problems);
+      // A restart of Redis undoes an ACL change that was not saved.
+      if (replica !== null) void permissions.checkOwn();
       replica?.judgeDisk();
       log.info({ redis }, "Redis can be reached");
     },
   });
+  await permissions.checkOwn();
   const connectPeer = createConnectPeer(liveSettings.peerTls);
   const peers = createHttpPeers({
     connect: connectPeer,
@@ -84,7 +98,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const temporal = createTemporal({ settings: temporalSettings(settings), self, clusterId, ownTerm, log });
   const workflows: Workflows = temporal.workflows;
   replica = createReplica(
-    { store, peers, clock: systemClock, random: systemRandom, workflows, log, meter },
+    { store, permissions, peers, clock: systemClock, random: systemRandom, workflows, log, meter },
     {
       build,
       // Containers may share the name of their machine, and each has a process 1.
@@ -94,7 +108,9 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     },
   );
   replica.setUnfit(fitness.unfit());
-  return { settings, liveSettings, build, log, metrics, store, fitness, connectPeer, peers, temporal, replica, wan };
+  const others: Others | null =
+    role === "server" ? createOthers({ clock: systemClock, replica, peerSecrets: settings.peerSecrets, connectPeer }) : null;
+  return { settings, liveSettings, build, log, metrics, store, fitness, permissions, others, connectPeer, peers, temporal, replica, wan };
 }
 
 /** Nothing was written: the decision of this replica stays. An operator must find out which of the two replicas is wrong. */
@@ -123,12 +139,14 @@ export function temporalSettings({ cluster, temporal }: Settings) {
 }
 
 /**
- * Keeps this replica from voting while Redis may lose what it acknowledges.
+ * Keeps this replica from voting while Redis may lose what it acknowledges, and from proposing leases that a Redis may not store.
  *
  * @returns `redisProblems`, to be called for each question whether this process is ready
  */
 export function watchDurability(parts: Parts, signal: AbortSignal): () => readonly string[] {
   void keepChecking(parts.fitness, parts.store, signal);
+  void repeatCheck(parts.permissions.checkOwn, signal);
+  void repeatCheck(parts.permissions.checkPeers, signal);
   return () => redisProblems(parts);
 }
 
@@ -144,8 +162,8 @@ export function bounded(work: Promise<unknown>): Promise<unknown> {
   return within(systemClock, CLOSE_PART_MS, work);
 }
 
-export async function close({ replica, store, peers, temporal }: Parts): Promise<void> {
+export async function close({ replica, store, peers, others, temporal }: Parts): Promise<void> {
   await bounded(replica.stop());
-  await bounded(Promise.all([peers.close(), store.close()]));
+  await bounded(Promise.all([peers.close(), others?.close(), store.close()]));
   await bounded(temporal.close());
 }

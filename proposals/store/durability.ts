@@ -1,4 +1,6 @@
 /** Checks whether a Redis keeps what it acknowledges, through a power loss and through its next start. */
+import { KEY_PREFIXES, LEASE_PREFIX } from "./keys.ts";
+
 export type Call = (...command: string[]) => Promise<unknown>;
 /** Runs commands as the default user, over one connection. */
 export type AsDefaultUser = (commands: readonly (readonly string[])[]) => Promise<readonly unknown[]>;
@@ -10,7 +12,8 @@ const SETTINGS: readonly (readonly [name: string, wanted: string, why: string])[
   ["no-appendfsync-on-rewrite", "no", "a power loss while the file is rewritten would lose acknowledged writes"],
   ["maxmemory-policy", "noeviction", "it would delete records when its memory is full"],
 ];
-const NAMES = ["i:", "x:", "v:", "r:", "b:", "m:", "s:", "p:"];
+/** Without the lease prefix a replica still votes, and refuses lease requests: see permissions.ts. */
+const NAMES = KEY_PREFIXES.filter((prefix) => prefix !== LEASE_PREFIX);
 /** Each command that a transaction of the store writes to the log of Redis, with names of every kind. */
 export const LOGGED: readonly (readonly string[])[] = [
   ["MSET", ...NAMES.flatMap((name) => [name, ""])],
@@ -28,7 +31,7 @@ export const LOGGED: readonly (readonly string[])[] = [
 /** The commands that have run since Redis was started, or since these counts were reset. */
 const MAY_STOP_LOG = /^cmdstat_(config\|set|config\|resetstat|replicaof|slaveof):/m;
 const CHECK = "return redis.acl_check_cmd(unpack(ARGV)) and 'OK' or ''";
-const SOUND_USER = "user default off ~* &* +@all";
+export const DEFAULT_USER_LINE = "user default off ~* &* +@all";
 
 /**
  * Makes a check for one Redis, to be repeated: it remembers what it found before.
@@ -103,18 +106,28 @@ async function snapshotProblems(call: Call, info: string): Promise<string[]> {
 
 /** When Redis starts, it repeats the transactions of its log as the default user. What that user may not do is skipped, and lost. */
 async function replayProblems(call: Call, asDefaultUser: AsDefaultUser): Promise<string[]> {
-  const answers =
-    (await unlessRefused(Promise.all(LOGGED.map((command) => call("ACL", "DRYRUN", "default", ...command))))) ??
-    (await unlessRefused(asDefaultUser(LOGGED.map((command) => ["EVAL", CHECK, "0", ...command]))));
+  const answers = await defaultUserMay(LOGGED, call, asDefaultUser);
   if (answers === null)
     return [
-      `Redis does not say whether its default user may repeat its log; if not, a restart loses acknowledged writes: run 'ACL SETUSER NAME +acl|dryrun', where NAME is the user in the URL of Redis, and add it to that user's line in the ACL file. The default user's line must be '${SOUND_USER}'.`,
+      `Redis does not say whether its default user may repeat its log; if not, a restart loses acknowledged writes: run 'ACL SETUSER NAME +acl|dryrun', where NAME is the user in the URL of Redis, and add it to that user's line in the ACL file. The default user's line must be '${DEFAULT_USER_LINE}'.`,
     ];
-  const refused = LOGGED.find((_, i) => `${answers[i]}` !== "OK");
+  const refused = LOGGED.find((_, i) => !answers[i]);
   if (refused === undefined) return [];
   return [
-    `The default user may not run ${refused[0]} on every name, so the next restart of Redis would lose acknowledged writes: run 'ACL SETUSER default ~* &* +@all' and write its line in the ACL file as '${SOUND_USER}' (with 'on' and a password if it is in use).`,
+    `The default user may not run ${refused[0]} on every name, so the next restart of Redis would lose acknowledged writes: run 'ACL SETUSER default ~* &* +@all' and write its line in the ACL file as '${DEFAULT_USER_LINE}' (with 'on' and a password if it is in use).`,
   ];
+}
+
+/** Whether the default user may run each command. null: Redis refuses to tell. */
+export async function defaultUserMay(
+  commands: readonly (readonly string[])[],
+  call: Call,
+  asDefaultUser: AsDefaultUser,
+): Promise<boolean[] | null> {
+  const answers =
+    (await unlessRefused(Promise.all(commands.map((command) => call("ACL", "DRYRUN", "default", ...command))))) ??
+    (await unlessRefused(asDefaultUser(commands.map((command) => ["EVAL", CHECK, "0", ...command]))));
+  return answers?.map((answer) => `${answer}` === "OK") ?? null;
 }
 
 /** null: Redis refuses to tell. @throws EpoxyError notReady */

@@ -39,6 +39,12 @@ export const SETS = {
   claim: "s:claim",
 } as const;
 
+export const LEASE_PREFIX: string = PREFIXES.lease;
+/** The prefix of every Redis key that the store uses. The shipped ACL and the checks of an installed one are derived from this list. */
+export const KEY_PREFIXES: readonly string[] = [
+  ...new Set([...Object.values(PREFIXES), ...Object.values(SETS), outcomesName("")].map((name) => name.slice(0, name.indexOf(":") + 1))),
+];
+
 export function recordName(kind: RecordKind, id: string): string {
   return PREFIXES[kind] + id;
 }

@@ -22,6 +22,7 @@ async function ask(address: RedisAddress, commands: readonly (readonly string[])
     commandTimeout: timeoutMs,
     retryStrategy: () => null,
     maintNotifications: "disabled",
+    disableClientInfo: true,
   });
   // This event has the reason. The commands themselves only fail because the connection is closed.
   const refused = new Promise<never>((_, reject) => redis.on("error", reject));

@@ -2,7 +2,11 @@
 const KNOWN: readonly (readonly [RegExp, what: string, cure: string])[] = [
   [/^LOADING/, "is still reading its data from disk", "wait"],
   [/^(WRONGPASS|NOAUTH)/, "refuses the user or password", "correct them in its URL"],
-  [/^NOPERM/, "does not allow its user what a replica needs", "give that user the rights in deploy/redis/users.acl"],
+  [
+    /^NOPERM/,
+    "does not allow its user what a replica needs",
+    "compare that user with deploy/redis/users.acl of this release; `epoxy doctor` names the missing permissions",
+  ],
   [
     /^(MOVED|CLUSTERDOWN)|cluster mode/,
     "is a cluster, and transactions need all records in one Redis",
@@ -11,10 +15,23 @@ const KNOWN: readonly (readonly [RegExp, what: string, cure: string])[] = [
   [/DB index/, "has no database of that number", "give another number in its URL, or raise 'databases' in its configuration"],
   [/^DENIED/, "takes connections from its own machine only (protected-mode)", "set up its users and 'bind' as in deploy/redis"],
   [
-    /certificate|altnames/i,
-    "has a certificate that is not trusted here",
-    "set NODE_EXTRA_CA_CERTS to the file of its certificate authority",
+    // TLS 1.3 has an alert for this. With TLS 1.2, Redis sends a general handshake failure.
+    /alert certificate required/i,
+    "requires a client certificate, which Epoxy does not send",
+    "set 'tls-auth-clients no' in its configuration; Epoxy authenticates with the password in its URL",
   ],
+  [
+    /alert handshake failure/i,
+    "refuses the TLS handshake",
+    "set 'tls-auth-clients no' in its configuration, and check 'tls-protocols' and 'tls-ciphers'",
+  ],
+  [
+    /altnames/i,
+    "has a certificate for another host name",
+    "use a name from the certificate in its URL, or issue a certificate for this name",
+  ],
+  [/certificate has expired/i, "has an expired certificate", "renew it, or correct this machine's clock"],
+  [/certificate/i, "has a certificate that is not trusted here", "set NODE_EXTRA_CA_CERTS to the file of its certificate authority"],
 ];
 const REFUSED = [null, "refuses this process", "check its settings"] as const;
 const UNREACHABLE = [null, "cannot be reached", "start it, or give another --redis"] as const;

@@ -1,4 +1,5 @@
 /** Reads the URL of a Redis, for every connection to it. A URL can set none of the options that the store relies on. */
+import { isIP } from "node:net";
 import type { RedisOptions } from "ioredis";
 import { EpoxyError } from "../../protocol/errors.ts";
 
@@ -19,14 +20,17 @@ export function parseRedisUrl(text: string): RedisAddress {
   const db = named || query("db") || "0";
   if (!/^\d+$/.test(db))
     throw refused(`names the database ${JSON.stringify(db.slice(0, 40))}: it must be a number, as in redis://127.0.0.1:6379/0`);
+  const host = url.hostname.replace(/^\[|\]$/g, "") || "localhost";
+  // Node sends SNI only if it is given a name, and proxies route by it. RFC 6066 does not allow an IP address there.
+  const tls = path === undefined && isIP(host) === 0 ? { servername: host } : {};
   return {
-    ...(path === undefined ? { host: url.hostname.replace(/^\[|\]$/g, "") || "localhost", port: Number(url.port || 6379) } : { path }),
+    ...(path === undefined ? { host, port: Number(url.port || 6379) } : { path }),
     username: decoded(url.username) || query("username") || "",
     password: decoded(url.password) || query("password") || "",
     db: Number(db),
     family: Number(query("family")) || 0,
     ...(query("connectionName") === undefined ? {} : { connectionName: query("connectionName") as string }),
-    ...(url.protocol === "rediss:" || query("tls") !== undefined ? { tls: {} } : {}),
+    ...(url.protocol === "rediss:" || query("tls") !== undefined ? { tls } : {}),
   };
 }
 

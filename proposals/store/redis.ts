@@ -3,9 +3,10 @@
 import { randomBytes } from "node:crypto";
 import { Redis } from "ioredis";
 import { type Backend, SHORT_BYTES } from "./backend.ts";
-import { createDurabilityCheck } from "./durability.ts";
+import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { SETS } from "./keys.ts";
 import { createMaxmemoryCheck } from "./maxmemory.ts";
+import { checkPermissions, type PermissionProblem } from "./permissions.ts";
 import { readTogether } from "./read-together.ts";
 import type { Argument } from "./redis-command.ts";
 import type { RedisStoreOptions } from "./redis-options.ts";
@@ -24,14 +25,17 @@ export type RedisStore = TransactionalStore & {
   checkDurability(): Promise<string[]>;
   /** Why Redis refuses writes although it keeps what it acknowledged, with the cure. null: it takes them. */
   checkMaxmemory(): Promise<string | null>;
+  /** The permissions that Redis does not grant, each with the command that grants them. */
+  checkPermissions(): Promise<PermissionProblem[]>;
 };
 
 /** @throws EpoxyError notReady when Redis is not reached within `connectMs`, badRequest when its URL is not valid */
 export async function openRedisStore(options: RedisStoreOptions): Promise<RedisStore> {
   const prefix = options.prefix ?? "";
   const processId = `${options.processId}:${randomBytes(8).toString("hex")}`;
+  const address = parseRedisUrl(options.url);
   const redis = new Redis({
-    ...parseRedisUrl(options.url),
+    ...address,
     // By default ioredis repeats a write whose reply was lost, though it may have happened. Here the sender repeats it, by batch number.
     autoResendUnfulfilledCommands: false,
     maxRetriesPerRequest: 0,
@@ -43,8 +47,11 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<RedisS
     // The sender waits while Redis reads its data. It checks each new connection, so ioredis must not move one to another Redis.
     enableReadyCheck: false,
     maintNotifications: "disabled",
+    // The shipped user may not run CLIENT SETINFO, and each refusal would be an entry in ACL LOG.
+    disableClientInfo: true,
   });
-  const checkDurability = createDurabilityCheck((commands) => askAsDefaultUser(options.url, commands));
+  const asDefaultUser: AsDefaultUser = (commands) => askAsDefaultUser(options.url, commands);
+  const checkDurability = createDurabilityCheck(asDefaultUser);
   const checkMaxmemory = createMaxmemoryCheck();
   const scripts = scriptsFor({ prefix, processId });
   const sender = createSender({ redis, script: scripts.compareAndWrite, options, checkDurability });
@@ -68,6 +75,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<RedisS
     trouble: sender.trouble,
     checkDurability: () => checkDurability((...command) => sender.call(command)),
     checkMaxmemory: () => checkMaxmemory((...command) => sender.call(command)),
+    checkPermissions: () => checkPermissions(address.username, (...command) => sender.call(command), asDefaultUser),
   };
 }
 

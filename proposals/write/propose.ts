@@ -14,6 +14,7 @@ import { farBehind } from "../recovery/catch-up.ts";
 import { within } from "../timers.ts";
 import { batchingOf, joinBatch } from "./batch.ts";
 import { fingerprintOf } from "./fingerprint.ts";
+import { refuseUnstorableLeases } from "./lease-permissions.ts";
 import { refuseLeases, usesLeases } from "./lease-refusals.ts";
 import { noQuorum, nothingProposed, outcomeUnknown } from "./refusals.ts";
 import { stampOf } from "./stamps.ts";
@@ -22,7 +23,10 @@ import type { Caller, CallerRequest } from "./submit.ts";
 /** Orders the commands at one point and answers once they are executed here. See api.ts for what it throws. */
 export async function propose(ctx: Context, input: ProposeInput): Promise<ProposeAnswer> {
   refuseEarly(ctx);
-  if (usesLeases(input.commands)) await refuseLeases(ctx, input.commands);
+  if (usesLeases(input.commands)) {
+    await refuseUnstorableLeases(ctx, input.commands, input.timeoutMs);
+    await refuseLeases(ctx, input.commands);
+  }
   if (input.commands.some(needsFormat3)) assertFormat(ctx, 3, 'limits of an add, and conditions such as "the key exists",');
   const caller: Caller = { id: null, hasLeft: false };
   const startMs = ctx.clock.monotonicMs();

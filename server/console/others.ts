@@ -19,6 +19,8 @@ import type { Figures } from "../telemetry/figures.ts";
 /** What can be asked: the paths of the API that give an `OwnView`, and an instance whose name follows. */
 export const OWN_PATH = "/console/own";
 export const INSTANCES_PATH = "/v1/instances/";
+/** Only on the peer port: `{"leaseProblem"}` says why the datacenter cannot store leases, or is null. */
+export const PERMISSIONS_PATH = "/permissions";
 
 /** One datacenter as its own server sees it. */
 export type OwnView = {
@@ -58,6 +60,8 @@ export type Others = {
   viewNow(place: Place): Promise<OwnView>;
   /** @throws PeerRefused with the code notFound if the instance is not in its log */
   instanceAt(place: Place, name: string): Promise<object>;
+  /** Why its Redis cannot store leases; null if it can. @throws PeerRefused if it runs a build that does not say */
+  leaseProblemAt(place: Place): Promise<string | null>;
   /** Forgets the answers from all other places. */
   keepOnly(places: readonly Place[]): void;
   close(): Promise<void>;
@@ -106,6 +110,10 @@ export function createOthers(deps: Deps): Others {
       return asking();
     },
     instanceAt: (place, name) => ask(place, `${INSTANCES_PATH}${name}`),
+    async leaseProblemAt(place) {
+      const { leaseProblem } = (await ask(place, PERMISSIONS_PATH)) as { readonly leaseProblem?: unknown };
+      return typeof leaseProblem === "string" ? leaseProblem : null;
+    },
     keepOnly(places) {
       const names = new Set(places.map(nameOf));
       for (const known of [asked, now]) for (const name of known.keys()) if (!names.has(name)) known.delete(name);
@@ -135,7 +143,7 @@ function createAsk({ clock, replica, peerSecrets: secrets }: Deps, agent: Agent)
     try {
       return await jsonAt(agent, under(place.peerUrl, QUESTION_PATH), { signal, method: "POST", headers, body });
     } catch (error) {
-      if (!(error instanceof PeerRefused) || error.code !== UNKNOWN_PATH) throw error;
+      if (!(error instanceof PeerRefused) || error.code !== UNKNOWN_PATH || path === PERMISSIONS_PATH) throw error;
     }
     // An older build answers only at its API, and there only if that needs no token.
     try {

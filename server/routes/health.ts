@@ -12,9 +12,9 @@ export function addHealthRoutes(app: FastifyInstance, { replica, readyProblems, 
     "/readyz",
     { schema: { tags: ["health"], summary: "Whether the replica can serve, and if not, the reasons" } },
     async (_request, reply) => {
-      const { self: id, status, epoch, problems } = replica.report();
+      const { self: id, status, epoch, problems, warnings = [] } = replica.report();
       const reasons = [...problems, ...readyProblems()];
-      if (reasons.length === 0) return { ready: true, id, status, epoch };
+      if (reasons.length === 0) return { ready: true, id, status, epoch, ...(warnings.length > 0 ? { warnings } : {}) };
       const body = errorBody("notReady", reasons.join("; "), { reasons });
       return reply
         .code(503)

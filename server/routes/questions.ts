@@ -1,5 +1,5 @@
 import { EpoxyError } from "../../protocol/errors.ts";
-import { INSTANCES_PATH, OWN_PATH } from "../console/others.ts";
+import { INSTANCES_PATH, OWN_PATH, PERMISSIONS_PATH } from "../console/others.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import type { Question } from "../peers/questions.ts";
 import { ownView } from "./console.ts";
@@ -12,6 +12,7 @@ export function questionAnswerer(deps: AppDeps) {
     const refusal = deps.replica.refusal(sender);
     if (refusal !== null) throw new EpoxyError("forbidden", refusal);
     if (path === OWN_PATH) return ownView(deps);
+    if (path === PERMISSIONS_PATH) return { leaseProblem: deps.replica.report().leaseProblem ?? null };
     if (path.startsWith(INSTANCES_PATH)) return instanceHere(deps, path.slice(INSTANCES_PATH.length));
     throw new EpoxyError("notFound", "this build answers no question about this path", { path });
   };

@@ -1,0 +1,111 @@
+/** The Redis ACL that the store needs, and the check of an installed Redis against it. deploy/redis/users.acl must equal `aclFile()`. */
+import { type AsDefaultUser, type Call, DEFAULT_USER_LINE, defaultUserMay } from "./durability.ts";
+import { KEY_PREFIXES, LEASE_PREFIX } from "./keys.ts";
+
+/**
+ * Each command of the `epoxy` user, with arguments for a dry run. null: it is not checked here, because only some URLs need it, Redis always
+ * allows it, or the durability check reports it.
+ */
+const COMMANDS: Readonly<Record<string, readonly string[] | null>> = {
+  get: ["s:"],
+  mget: ["s:"],
+  getrange: ["s:", "0", "0"],
+  exists: ["s:"],
+  set: ["s:", ""],
+  mset: ["s:", ""],
+  del: ["s:"],
+  incr: ["s:"],
+  expire: ["s:", "1"],
+  hget: ["s:", ""],
+  hset: ["s:", "", ""],
+  zadd: ["s:", "0", ""],
+  zcard: ["s:"],
+  zrem: ["s:", ""],
+  zrangebylex: ["s:", "-", "+"],
+  zremrangebylex: ["s:", "-", "+"],
+  xadd: ["s:", "*", "c", ""],
+  xrange: ["s:", "-", "+"],
+  xrevrange: ["s:", "+", "-"],
+  evalsha: ["", "0"],
+  eval: ["", "0"],
+  "script|load": null,
+  info: null,
+  "config|get": null,
+  auth: null,
+  hello: null,
+  ping: null,
+  select: null,
+  "client|setname": null,
+  "acl|dryrun": null,
+  quit: null,
+};
+
+const keyRule = (prefix: string): string => `~${prefix}*`;
+
+/** An ACL rule, and a command that Redis refuses without it. */
+type Probe = { readonly rule: string; readonly command: readonly string[] };
+const PROBES: readonly Probe[] = [
+  // SET with GET needs both read and write access to its key.
+  ...KEY_PREFIXES.map((prefix) => ({ rule: keyRule(prefix), command: ["set", prefix, "", "GET"] })),
+  ...Object.entries(COMMANDS).flatMap(([name, args]) => (args === null ? [] : [{ rule: `+${name}`, command: [name, ...args] }])),
+];
+/** Returns 1 or 0 for each command. Unlike ACL DRYRUN, it needs no permission beyond EVAL. */
+const DRY_RUN = `local allowed = {}
+for i, command in ipairs(cjson.decode(ARGV[1])) do allowed[i] = redis.acl_check_cmd(unpack(command)) and 1 or 0 end
+return allowed`;
+
+/** The text of deploy/redis/users.acl. Operators replace SECRET and ANOTHER with passwords. */
+export function aclFile(): string {
+  const keys = KEY_PREFIXES.map(keyRule).join(" ");
+  const commands = Object.keys(COMMANDS).map((name) => `+${name}`);
+  const epoxy = `user epoxy on >SECRET resetkeys ${keys} resetchannels -@all ${commands.join(" ")}`;
+  return `${DEFAULT_USER_LINE}\n${epoxy}\nuser operator on >ANOTHER ~* &* +@all\n`;
+}
+
+export type PermissionProblem = {
+  /** "What is wrong: what to do". */
+  readonly text: string;
+  /** Whether Redis cannot store lease records, or would lose them at its next restart. */
+  readonly blocksLeases: boolean;
+};
+
+const PERSIST = "then 'ACL SAVE' ('CONFIG REWRITE' if Redis has no ACL file)";
+
+/**
+ * Finds the permissions that are missing. None of them suspends voting: a Redis that was set up for an earlier release keeps serving.
+ *
+ * @param username the user that `call` is logged in as; "" for the default user
+ * @throws as `call`, if Redis cannot be reached
+ */
+export async function checkPermissions(username: string, call: Call, asDefaultUser: AsDefaultUser): Promise<PermissionProblem[]> {
+  const user = username || "default";
+  const problems: PermissionProblem[] = [];
+  const missing = await missingRules(call);
+  if (missing.length > 0) {
+    const blocksLeases = missing.includes(keyRule(LEASE_PREFIX));
+    const effect = blocksLeases ? ", so lease requests are refused" : "";
+    const rules = missing.join(" ");
+    const text = `The Redis user ${user} lacks ${rules}${effect}: as a Redis administrator, run 'ACL SETUSER ${user} ${rules}', ${PERSIST}.`;
+    problems.push({ text, blocksLeases });
+  }
+  // Redis replays its append-only file as the default user, and skips the commands that this user may not run.
+  const [replaysLeases] = user === "default" ? [] : ((await defaultUserMay([["SET", LEASE_PREFIX, ""]], call, asDefaultUser)) ?? []);
+  if (replaysLeases === false) {
+    const text = `The default Redis user may not write ${LEASE_PREFIX}* keys, so a restart of Redis would lose leases and the writes made with them, and lease requests are refused: as a Redis administrator, run 'ACL SETUSER default ~* &* +@all', ${PERSIST}.`;
+    problems.push({ text, blocksLeases: true });
+  }
+  return problems;
+}
+
+async function missingRules(call: Call): Promise<string[]> {
+  let allowed: readonly number[];
+  try {
+    allowed = (await call("EVAL", DRY_RUN, "0", JSON.stringify(PROBES.map(({ command }) => command)))) as number[];
+  } catch (error) {
+    if ([error, (error as Error).cause].some((each) => each instanceof Error && each.message.startsWith("NOPERM"))) return ["+eval"];
+    throw error;
+  }
+  const missing = PROBES.filter((_, i) => allowed[i] !== 1).map(({ rule }) => rule);
+  // The key probes use SET, so without it they all fail and prove nothing.
+  return missing.includes("+set") ? missing.filter((rule) => rule.startsWith("+")) : missing;
+}

@@ -1,0 +1,75 @@
+/** Tracks the permissions that this datacenter's Redis lacks, and which other datacenters cannot store leases. */
+import type { ReplicaReport } from "../../proposals/api.ts";
+import type { Logger, StorePermissions } from "../../proposals/ports.ts";
+import type { PermissionProblem } from "../../proposals/store/permissions.ts";
+import { within } from "../../proposals/timers.ts";
+import type { Member } from "../../protocol/types.ts";
+import { systemClock } from "../clock.ts";
+
+const EVERY_MS = 5_000;
+/** How long a lease request waits for a peer that has never been asked. */
+const FIRST_RESPONSE_MS = 1_000;
+
+export type Permissions = StorePermissions & {
+  /** Checks this datacenter's Redis. Never rejects: the last result stays while Redis cannot be reached. */
+  checkOwn(): Promise<void>;
+  /** Asks every reachable member. Never rejects. */
+  checkPeers(): Promise<void>;
+};
+
+export type PermissionsDeps = {
+  readonly log: Logger;
+  readonly check: () => Promise<readonly PermissionProblem[]>;
+  readonly report: () => Pick<ReplicaReport, "members" | "peers"> | null;
+  /** Why that member cannot store leases; null if it can. Rejects if it does not say, as older builds do not. */
+  readonly leaseProblemAt: (member: Member) => Promise<string | null>;
+};
+
+export function createPermissions({ log, check, report, leaseProblemAt }: PermissionsDeps): Permissions {
+  let own: readonly PermissionProblem[] = [];
+  const peerProblems = new Map<number, string | null>();
+  const firstRequests = new Map<number, Promise<void>>();
+
+  /** An unreachable member does not count: the loss of one datacenter must not stop leases in the others. */
+  function reachableMembers(): Member[] {
+    const { members = null, peers = [] } = report() ?? {};
+    return (members?.members ?? []).filter(({ id }) => peers.some((peer) => peer.id === id && peer.reachable));
+  }
+
+  async function ask(member: Member): Promise<void> {
+    const before = peerProblems.get(member.id) ?? null;
+    const said = await leaseProblemAt(member).catch(() => null);
+    const problem = said === null ? null : `Datacenter ${member.id} (${member.name}) cannot store leases. It reports: ${said}`;
+    if (problem !== null && problem !== before) log.warn({}, `new leases are refused. ${problem}`);
+    peerProblems.set(member.id, problem);
+  }
+
+  function askFirst(member: Member): Promise<void> {
+    const request = firstRequests.get(member.id) ?? ask(member);
+    firstRequests.set(member.id, request);
+    return request;
+  }
+
+  return {
+    warnings: () => own.map(({ text }) => text),
+    ownLeaseProblem: () => own.flatMap(({ text, blocksLeases }) => (blocksLeases ? [text] : [])).join(" ") || null,
+    async peerLeaseProblem(timeoutMs) {
+      const members = reachableMembers();
+      const unknown = members.filter(({ id }) => !peerProblems.has(id));
+      if (unknown.length > 0) await within(systemClock, Math.min(FIRST_RESPONSE_MS, timeoutMs / 2), Promise.all(unknown.map(askFirst)));
+      return members.flatMap(({ id }) => peerProblems.get(id) ?? []).join(" ") || null;
+    },
+    async checkOwn() {
+      const found = await check().catch(() => own);
+      for (const { text } of found) if (!own.some((known) => known.text === text)) log.warn({}, text);
+      if (found.length === 0 && own.length > 0) log.info({}, "Redis now grants every permission that Epoxy needs");
+      own = found;
+    },
+    checkPeers: async () => void (await Promise.all(reachableMembers().map(ask))),
+  };
+}
+
+/** Repeats a check, so that `ACL SETUSER` takes effect without a restart. */
+export async function repeatCheck(check: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  for (; !signal.aborted; await systemClock.sleep(EVERY_MS, signal)) await check();
+}

@@ -1,0 +1,108 @@
+/** The shipped ACL against the records and commands of the store, and the check that finds what an installed ACL lacks. */
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { type TestContext, test } from "node:test";
+import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
+import { KEY_PREFIXES, recordName } from "../../proposals/store/keys.ts";
+import { aclFile } from "../../proposals/store/permissions.ts";
+import { openRedisStore } from "../../proposals/store/redis.ts";
+import { askRedis } from "../../proposals/store/redis-probe.ts";
+import { limits } from "../../protocol/limits.ts";
+import type { RecordKind, Write } from "../../protocol/types.ts";
+import { eventually, patienceMs } from "../support/api.ts";
+import { textOf } from "../support/doc-blocks.ts";
+import { startShippedRedis } from "../support/redis.ts";
+import { recordExamples } from "../support/wire-examples.ts";
+import { put } from "./store-harness.ts";
+
+const log = { debug() {}, info() {}, warn() {}, error() {} };
+
+async function start(t: TestContext) {
+  const redis = await startShippedRedis();
+  t.after(() => redis.stop());
+  const open = async () => {
+    const store = await openRedisStore({ url: asEpoxyUser(redis.url), processId: "test", log });
+    t.after(() => store.close());
+    return store;
+  };
+  const admin = async (...command: string[]) => (await askRedis(redis.url, [command], patienceMs))[0];
+  return { redis, open, store: await open(), admin };
+}
+
+test("deploy/redis/users.acl is the ACL that the code derives from its key prefixes and commands", () => {
+  assert.equal(textOf("deploy/redis/users.acl"), aclFile());
+});
+
+test("the shipped user may run every command that the Lua scripts name", () => {
+  const folder = new URL("../../proposals/store/", import.meta.url);
+  const scripts = readdirSync(folder).flatMap((name) => (name.endsWith(".lua") ? [readFileSync(new URL(name, folder), "utf8")] : []));
+  const commands = new Set([...scripts.join("").matchAll(/call(?:Many)?\('([A-Z]+)'/g)].map(([, name = ""]) => name.toLowerCase()));
+  assert.ok(commands.size > 10);
+  for (const name of commands) assert.ok(aclFile().includes(` +${name} `), name);
+});
+
+test("the shipped user stores every kind of record, Redis refuses nothing, and all survive a restart", async (t) => {
+  const { redis, store, open, admin } = await start(t);
+  const kinds = Object.keys(recordExamples) as RecordKind[];
+  const idOf = (kind: RecordKind) => (recordName(kind, "").endsWith(":") ? "1.1" : "");
+  for (const kind of kinds) await store.transact((tx) => tx.put({ kind, id: idOf(kind), record: recordExamples[kind][0] } as Write));
+  assert.deepEqual(await store.checkPermissions(), []);
+  assert.deepEqual(await admin("ACL", "LOG"), []);
+  await store.close();
+  await redis.kill();
+  await redis.restart();
+  const reopened = await open();
+  for (const kind of kinds) assert.deepEqual(await reopened.read(kind, [idOf(kind)]), [recordExamples[kind][0]], kind);
+});
+
+test("each missing key prefix or command is named with a command that grants it", async (t) => {
+  const { store, admin } = await start(t);
+  const keysWithout = (prefix: string) => ["resetkeys", ...KEY_PREFIXES.flatMap((each) => (each === prefix ? [] : [`~${each}*`]))];
+  const cases = [
+    ...KEY_PREFIXES.filter((prefix) => prefix !== "s:").map((prefix) => ({ rules: keysWithout(prefix), missing: `~${prefix}*` })),
+    { rules: [...keysWithout("l:"), "%R~l:*"], missing: "~l:*" },
+    { rules: [...keysWithout("l:"), "%W~l:*"], missing: "~l:*" },
+    ...["set", "mset", "xadd", "zcard", "eval", "evalsha"].map((name) => ({ rules: [`-${name}`], missing: `+${name}` })),
+  ];
+  for (const { rules, missing } of cases) {
+    await admin("ACL", "SETUSER", "epoxy", ...rules);
+    const [problem, ...more] = await store.checkPermissions();
+    assert.deepEqual(more, []);
+    const fix = /run '([^']*)'/.exec(problem?.text ?? "")?.[1] ?? "";
+    assert.equal(fix, `ACL SETUSER epoxy ${missing}`);
+    assert.equal(problem?.blocksLeases, missing === "~l:*");
+    await admin(...fix.split(" "));
+    assert.deepEqual(await store.checkPermissions(), []);
+  }
+});
+
+test("a default user without the lease prefix blocks leases but not voting, also where ACL DRYRUN is not allowed", async (t) => {
+  const { store, admin } = await start(t);
+  await admin("ACL", "SETUSER", "default", "resetkeys", "~[^l]:*");
+  for (const rule of ["+acl|dryrun", "-acl|dryrun"]) {
+    await admin("ACL", "SETUSER", "epoxy", rule);
+    assert.deepEqual(await store.checkDurability(), []);
+    const [problem] = await store.checkPermissions();
+    assert.match(problem?.text ?? "", /^The default Redis user may not write l:\* keys.*'ACL SETUSER default ~\* &\* \+@all'/);
+    assert.equal(problem?.blocksLeases, true);
+  }
+});
+
+test("the shipped configuration keeps sets of the longest names in the compact encoding", async (t) => {
+  const { store, admin } = await start(t);
+  const lease = "0".repeat(32);
+  await store.transact((tx) => {
+    for (let i = 0; i < 100; i++) {
+      const write = put(`${i}`.padEnd(limits.keyBytesMax, "n"), "1", 1);
+      tx.put({ ...write, record: { ...write.record, lease } } as Write);
+    }
+  });
+  await eventually("all names are in leaves", patienceMs, async () => !(await store.moveNames(128)));
+  const leaves = (await admin(
+    "EVAL",
+    "local e = {} for i, k in ipairs(redis.call('KEYS', 's:leaves:*')) do e[i] = redis.call('OBJECT', 'ENCODING', k) end return e",
+    "0",
+  )) as string[];
+  assert.ok(leaves.length > 1);
+  assert.deepEqual(new Set(leaves), new Set(["listpack"]));
+});
