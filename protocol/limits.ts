@@ -48,6 +48,11 @@ export const limits = {
   textBytesMax: 4 * 1024 * 1024,
   /** The elements in all lists of structures of one message. This bounds the memory that decoding takes. */
   messageElementsMax: 1024 * 1024,
+  /**
+   * One encoded record, change or message. Older builds decode no more than 64 MiB. It also bounds the changes of one component together
+   * with their previous values: see proposals/execution/previous.ts.
+   */
+  encodedBytesMax: 64 * 1024 * 1024,
   frontierMax: 8191,
   transactionTries: 64,
   slotBlock: 256,
@@ -151,8 +156,8 @@ export const limits = {
   recoveriesOfLivingMax: 8,
   executeBatchMax: 512,
   /**
-   * No further instance joins a transaction that has this many records, or `transactionBytesMax` of values and results. Redis does nothing
-   * else during a transaction.
+   * No further instance joins a transaction that has this many records, or `transactionBytesMax` of values, results and previous values.
+   * Redis does nothing else during a transaction.
    */
   transactionRecordsMax: 16_384,
   /** The same for the keys whose old values it loads. Each value may have 1 MiB, and all are in memory at once. */
@@ -160,6 +165,13 @@ export const limits = {
   /** The same for all transactions of one process together. */
   valuesHeldMax: 1_024,
   transactionBytesMax: 16 * 1024 * 1024,
+  /**
+   * A component is never split, so the size of a transaction has no bound. It is sent to Redis in arguments of this size, because Redis
+   * closes the connection at an argument above its `proto-max-bulk-len` or `client-query-buffer-limit`.
+   */
+  redisArgumentBytesMax: 16 * 1024 * 1024,
+  /** The slowest rate at which Redis is expected to receive, apply and sync a transaction: 10 MB/s. It extends the command timeout. */
+  redisBytesPerMsMin: 10_000,
   /** The instances whose execution one transaction tries. */
   executeRootsMax: 128,
   /** The slots of one column that are loaded together for the search for an execution order. */

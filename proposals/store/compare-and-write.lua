@@ -2,7 +2,8 @@
 -- KEYS, after those of names.lua: outcomes of this process, counter, digest, open instances, changes, the claim until there are leaves, the
 -- claim from then on, count and bytes of the changes
 -- ARGV: batches remembered, seconds they are remembered, most changes to keep, milliseconds that a claim holds, most bytes of changes to
--- keep; then of this batch: its number, whether it can write (1 or 0), whether it was sent before (1 or 0), the batch of pack.ts
+-- keep; then of this batch: its number, whether it can write (1 or 0), whether it was sent before (1 or 0), the batch of pack.ts in one or
+-- more parts
 -- Answers "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
 -- was applied. A batch that is sent again is not applied again: the script repeats its first answer.
 local outcomes, counterKey, digestKey, openKey, changesKey, earlyClaimKey, claimKey, keptKey = unpack(KEYS, 4)
@@ -108,7 +109,8 @@ end
 
 local failures, applied = {}, false
 local sum = { 0, 0, 0, 0 }
-for i, transaction in ipairs(cmsgpack.unpack(ARGV[9])) do
+local packed = #ARGV == 9 and ARGV[9] or table.concat(ARGV, '', 9)
+for i, transaction in ipairs(cmsgpack.unpack(packed)) do
   local names, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, a, b, c, d, claims = unpack(transaction)
   local failed, lostName = failedChecks(names, tags)
   if not failed and writesClaimed(puts, drops) then failed = tostring(#names) end

@@ -1,4 +1,5 @@
 import { assert } from "../../protocol/assert.ts";
+import { limits } from "../../protocol/limits.ts";
 import type { BatchOutcome, BatchTransaction } from "./backend.ts";
 
 /** A buffer that grows while it is written. `prefix` stands in front of every record name. */
@@ -9,6 +10,8 @@ const [SHORT_TEXT, SHORT_TEXT_MAX, TEXT, LIST, NUMBER] = [0xa0, 31, 0xdb, 0xdd, 
 const FIELDS = 15;
 /** Enough for a small batch, and small enough to come from the pool that Node keeps for buffers. */
 const FIRST_BYTES = 2048;
+/** The most that the buffer grows at once. Quadrupling a very large one would exceed the maximum length of a Buffer. */
+const GROWTH_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
  * Packs a batch into one argument for compare-and-write.lua, as MessagePack. Redis unpacks that in C, into lists that are the arguments of
@@ -19,6 +22,14 @@ export function packBatch(transactions: readonly BatchTransaction[], prefix: str
   head(writer, LIST, transactions.length);
   for (const transaction of transactions) packTransaction(writer, transaction);
   return writer.bytes.subarray(0, writer.at);
+}
+
+/** Cuts a packed batch into arguments that Redis accepts. The script joins them, so the batch is still applied atomically. */
+export function splitBatch(packed: Buffer): Buffer[] {
+  const parts: Buffer[] = [];
+  for (let at = 0; at < packed.length; at += limits.redisArgumentBytesMax)
+    parts.push(packed.subarray(at, at + limits.redisArgumentBytesMax));
+  return parts;
 }
 
 function packTransaction(writer: Writer, { checks, claims, puts, drops, open, state, appends, digestDelta }: BatchTransaction): void {
@@ -60,7 +71,8 @@ export function parseOutcome(reply: string): BatchOutcome {
 
 function ensureRoom(writer: Writer, size: number): void {
   if (writer.at + size <= writer.bytes.length) return;
-  const larger = Buffer.allocUnsafe(Math.max(writer.bytes.length * 4, writer.at + size));
+  const { length } = writer.bytes;
+  const larger = Buffer.allocUnsafe(Math.max(length + Math.min(3 * length, GROWTH_BYTES_MAX), writer.at + size));
   writer.bytes.copy(larger, 0, 0, writer.at);
   writer.bytes = larger;
 }

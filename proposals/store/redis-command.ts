@@ -6,9 +6,20 @@ import { Command } from "ioredis";
 
 export type Argument = string | number | Buffer;
 
-/** Adds arguments to `ahead`, as Redis reads them. A command is `*COUNT\r\n` and then that many of these. */
-export function addArguments(ahead: Buffer, ...args: readonly Argument[]): Buffer {
-  const pieces = [ahead];
+/** The first arguments of a command, encoded once for all its calls. */
+type CommandStart = { readonly count: number; readonly bytes: Buffer };
+
+export function startOf(args: readonly Argument[]): CommandStart {
+  return { count: args.length, bytes: Buffer.concat(encodeArguments(args)) };
+}
+
+/** A command as Redis reads it: `*COUNT\r\n`, and then that many arguments. */
+export function commandOf(start: CommandStart, args: readonly Argument[]): Buffer {
+  return Buffer.concat([Buffer.from(`*${start.count + args.length}\r\n`), start.bytes, ...encodeArguments(args)]);
+}
+
+function encodeArguments(args: readonly Argument[]): Buffer[] {
+  const pieces: Buffer[] = [];
   let text = "";
   for (const arg of args) {
     if (typeof arg === "object") {
@@ -17,7 +28,7 @@ export function addArguments(ahead: Buffer, ...args: readonly Argument[]): Buffe
     } else text += `$${Buffer.byteLength(`${arg}`)}\r\n${arg}\r\n`;
   }
   pieces.push(Buffer.from(text));
-  return Buffer.concat(pieces);
+  return pieces;
 }
 
 export class WrittenCommand extends Command {

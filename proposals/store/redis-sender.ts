@@ -10,15 +10,13 @@ import { StoreInDoubt } from "../ports.ts";
 import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, CLAIM_MS, writesAnything } from "./backend.ts";
 import type { Call } from "./durability.ts";
 import { SETS } from "./keys.ts";
-import { packBatch, parseOutcome } from "./pack.ts";
-import { type Argument, addArguments, WrittenCommand } from "./redis-command.ts";
+import { packBatch, parseOutcome, splitBatch } from "./pack.ts";
+import { type Argument, commandOf, startOf, WrittenCommand } from "./redis-command.ts";
 import type { RedisStoreOptions } from "./redis-options.ts";
 import { isLoading, troubleOf } from "./redis-trouble.ts";
 import type { Script } from "./scripts.ts";
 
 const REMEMBERED_S = 24 * 60 * 60;
-/** Number, whether it can write, whether it was sent before, and the batch. */
-const BATCH_ARGUMENTS = 4;
 const TRANSMISSIONS_MAX = 5;
 const LOADING_AGAIN_MS = 100;
 const LOST =
@@ -67,13 +65,11 @@ export function createSender({
   readonly checkDurability: (call: Call) => Promise<string[]>;
 }): Sender {
   const { log, changesMax = limits.changesKept, changesBytesMax = limits.changesBytesKept, resendMs = 5_000 } = options;
+  const { commandTimeout } = redis.options;
   const outstanding = new Map<number, Outstanding>();
   const settings = [BATCHES_REMEMBERED, REMEMBERED_S, changesMax, CLAIM_MS, changesBytesMax];
   /** The script's call up to the arguments that each batch has of its own. */
-  const callOf = (command: string, script: string) => {
-    const args = [command, script, keys.length, ...keys, ...settings];
-    return addArguments(Buffer.from(`*${args.length + BATCH_ARGUMENTS}\r\n`), ...args);
-  };
+  const callOf = (command: string, script: string) => startOf([command, script, keys.length, ...keys, ...settings]);
   const call = { byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")), bySource: callOf("EVAL", source) };
   const counterKey = Buffer.from((options.prefix ?? "") + SETS.counter, "latin1");
   let connection = 0;
@@ -94,7 +90,8 @@ export function createSender({
     const mine = connection;
     one.transmissions++;
     const ahead = one.bySource ? call.bySource : call.byHash;
-    const bytes = addArguments(ahead, one.number, one.canWrite ? 1 : 0, one.transmissions > 1 ? 1 : 0, one.packed);
+    const bytes = commandOf(ahead, [one.number, one.canWrite ? 1 : 0, one.transmissions > 1 ? 1 : 0, ...splitBatch(one.packed)]);
+    adjustTimeout();
     const sent = redis.sendCommand(new WrittenCommand("evalsha", bytes)) as Promise<Buffer>;
     sent.then(
       (reply) => received(one, `${reply}`),
@@ -102,8 +99,20 @@ export function createSender({
     );
   }
 
+  /**
+   * Gives commands more time while large batches are in flight, since they all queue behind them. With a fixed timeout, a batch that takes
+   * longer to upload would be cut off at every retry.
+   */
+  function adjustTimeout(): void {
+    if (commandTimeout === undefined) return;
+    let bytes = 0;
+    for (const { packed } of outstanding.values()) bytes += packed.length;
+    redis.options.commandTimeout = commandTimeout + Math.floor(bytes / limits.redisBytesPerMsMin);
+  }
+
   function received(one: Outstanding, reply: string): void {
     if (!outstanding.delete(one.number)) return;
+    adjustTimeout();
     const outcome = parseOutcome(reply);
     if (one.transmissions === 1 && outcome.counter < counter) {
       // The counter falls only if this Redis was emptied. The new connection finds that out: see `connected`.
@@ -150,6 +159,7 @@ export function createSender({
 
   function giveUp(one: Outstanding, error: Error): void {
     if (outstanding.delete(one.number)) one.reject(error);
+    adjustTimeout();
   }
 
   /** Redis may have applied what is outstanding. */

@@ -1,0 +1,79 @@
+/** A component is executed in one transaction whatever its size, so the store must not limit that size. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer } from "node:net";
+import { type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { openRedisStore } from "../../proposals/store/redis.ts";
+import { withLimits } from "../support/limits.ts";
+import { startRedis } from "../support/redis.ts";
+import { put, putAll, text } from "./store-harness.ts";
+
+const MIB = 1024 * 1024;
+const log = { debug() {}, info() {}, warn() {}, error() {} };
+const writesOf = (count: number) => Array.from({ length: count }, (_, i) => put(`key/${i}`, `${i % 10}`.repeat(MIB), 1));
+
+test("a transaction above Redis's proto-max-bulk-len and client-query-buffer-limit is applied whole", async (t) => {
+  withLimits(t, { redisArgumentBytesMax: MIB / 2 });
+  const redis = await startRedis({ args: ["--proto-max-bulk-len", "1mb", "--client-query-buffer-limit", "2mb"] });
+  t.after(() => redis.stop());
+  const store = await openRedisStore({ url: redis.url, processId: "p", log, commandTimeoutMs: 30_000 });
+  t.after(() => store.close());
+  const writes = writesOf(6);
+  await store.transact(putAll(...writes));
+  const found = await store.read(
+    "value",
+    writes.map(({ id }) => id),
+  );
+  for (const [i, state] of found.entries()) assert.ok(text(state?.value) === `${i}`.repeat(MIB), `value ${i}`);
+});
+
+test("a large transaction may take longer than the command timeout, and so may the reads behind it", async (t) => {
+  withLimits(t, { redisBytesPerMsMin: 10 });
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const proxy = await startProxy(t, redis.port);
+  const problems: string[] = [];
+  const warn = (_: object, message: string) => void problems.push(message);
+  const store = await openRedisStore({ url: proxy.url, processId: "p", log: { ...log, warn }, commandTimeoutMs: 2_000 });
+  t.after(() => store.close());
+  const writes = writesOf(1);
+  await store.look(
+    "value",
+    writes.map(({ id }) => id),
+  );
+  problems.length = 0;
+  const stalled = proxy.stall(2_200);
+  const applied = store.transact(putAll(...writes));
+  await stalled;
+  const [state] = await store.read("value", ["key/0"]);
+  await applied;
+  assert.deepEqual([state?.version, problems], [1, []]);
+});
+
+/** `stall` holds up the next request, and resolves when that has begun. */
+async function startProxy(t: TestContext, port: number) {
+  let onRequest: (() => Promise<void>) | null = null;
+  const server = createServer((near) => {
+    const far = connect({ port, host: "127.0.0.1" });
+    for (const socket of [near, far]) socket.on("error", () => {}).on("close", () => (socket === near ? far : near).destroy());
+    far.pipe(near);
+    near.on("data", (chunk) => {
+      far.write(chunk);
+      if (onRequest === null) return;
+      near.pause();
+      void onRequest().then(() => near.resume());
+      onRequest = null;
+    });
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close());
+  const stall = (ms: number) =>
+    new Promise<void>((begun) => {
+      onRequest = () => {
+        begun();
+        return sleep(ms);
+      };
+    });
+  return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, stall };
+}
