@@ -2,6 +2,7 @@
 
 import { limits } from "../../protocol/limits.ts";
 import type { Change } from "../../protocol/types.ts";
+import { previousWeight } from "../../protocol/wire/weight.ts";
 import { writeBytes } from "./state-names.ts";
 
 /** For the first read, before any size is known. */
@@ -18,6 +19,7 @@ export function sumOf(sizes: readonly number[]): number {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-export function changeBytes({ writes }: Change): number {
-  return sumOf(writes.map(writeBytes));
+/** Includes the previous values: every reader of a change loads them, whether it needs them or not. */
+export function changeBytes(change: Change): number {
+  return sumOf(change.writes.map(writeBytes)) + previousWeight(change);
 }

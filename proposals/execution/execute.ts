@@ -7,9 +7,8 @@ import { getInstance } from "../../protocol/instance.ts";
 import { limits } from "../../protocol/limits.ts";
 import { decodeMembers } from "../../protocol/members.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
-import { emptyKeyState } from "../../protocol/state-machine.ts";
-import type { Change, Deps, Epoch, Frontier, InstanceId, KeyState, Slot } from "../../protocol/types.ts";
-import { valueWeight } from "../../protocol/wire/weight.ts";
+import type { Change, Deps, Epoch, Frontier, InstanceId, Slot } from "../../protocol/types.ts";
+import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
 import { block, noteFloor, release, unblock } from "../core/blocked.ts";
 import { applyWrites, type Context, isCopying } from "../core/context.ts";
 import { noteLeases } from "../core/lease-watch.ts";
@@ -19,6 +18,7 @@ import { undecided } from "../core/read-instances.ts";
 import { wake } from "../core/waiters.ts";
 import type { RecordRef, Transaction } from "../ports.ts";
 import { observeSince } from "./latency.ts";
+import { withPrevious } from "./previous.ts";
 import { shareOf, touchedByExecuting } from "./touched.ts";
 
 /** What one attempt did. Its consequences follow once its transaction is durable. */
@@ -93,7 +93,7 @@ export function executeInFewRuns(ctx: Context, id: InstanceId): (tx: Transaction
   return (tx) => (++runs > RUNS_MAX ? null : tryExecute(ctx, tx, id));
 }
 
-/** Runs the components in order, until their values and results are enough for one transaction. The results' size is known only now. */
+/** Runs the components in order, until their values, results and previous values fill one transaction. The last two are known only now. */
 function runComponents({ clock }: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
   const changes: Change[] = [];
   const isPreviousKept = (tx.get("previous", "")?.untilMs ?? 0) > clock.wallMs();
@@ -105,6 +105,7 @@ function runComponents({ clock }: Context, tx: Transaction, components: readonly
     for (const change of made) {
       tx.append(change);
       changes.push(change);
+      bytes += previousWeight(change);
     }
     for (const { id, outcomes } of step.reply.executed) {
       bytes += valueWeight(getInstance(tx, id)?.value ?? "nop");
@@ -113,20 +114,6 @@ function runComponents({ clock }: Context, tx: Transaction, components: readonly
     if (bytes >= limits.transactionBytesMax) break;
   }
   return { changes, bytes };
-}
-
-/** Adds the states that the changes will replace. */
-function withPrevious(tx: Transaction, changes: readonly Change[]): Change[] {
-  const latest = new Map<string, KeyState | null>();
-  return changes.map((change) => ({
-    ...change,
-    previous: change.writes.flatMap(({ kind, id, record }) => {
-      if (kind !== "value") return [];
-      const { value, version } = (latest.has(id) ? latest.get(id) : tx.get("value", id)) ?? emptyKeyState;
-      latest.set(id, record);
-      return [{ value, version }];
-    }),
-  }));
 }
 
 /**

@@ -1,9 +1,13 @@
+/** Previous values for watchers. They are optional and local to one replica, so they must never make an execution fail. */
 import { limits } from "../../protocol/limits.ts";
+import { emptyKeyState } from "../../protocol/state-machine.ts";
+import type { Change, KeyState, View } from "../../protocol/types.ts";
+import { changeWeight } from "../../protocol/wire/weight.ts";
 import { assertFormat, type Context } from "../core/context.ts";
 
 /**
- * Every execution reads this record in its own transaction. So once it is written, no process of this replica appends a change without the
- * states that it replaced.
+ * Every execution reads this record in its own transaction. So once it is written, every process of this replica adds previous values to
+ * the changes that it appends.
  */
 export async function keepPrevious(ctx: Context): Promise<void> {
   assertFormat(ctx, 3, "watches with previous values");
@@ -11,5 +15,35 @@ export async function keepPrevious(ctx: Context): Promise<void> {
   await ctx.store.transact((tx) => {
     if ((tx.get("previous", "")?.untilMs ?? 0) > nowMs + limits.previousKeptMs / 2) return;
     tx.put({ kind: "previous", id: "", record: { untilMs: nowMs + limits.previousKeptMs } });
+  });
+}
+
+/** Overwrites a corrupt record, which would stop every execution. It holds no vote, and keeping previous values for a day is always safe. */
+export async function resetPrevious(ctx: Context): Promise<void> {
+  const untilMs = ctx.clock.wallMs() + limits.previousKeptMs;
+  await ctx.store.transact((tx) => tx.put({ kind: "previous", id: "", record: { untilMs } }));
+}
+
+/**
+ * Adds the previous values to the changes of one component. A tiny request can replace gigabytes, so a change whose previous values do not
+ * fit into what is left of `encodedBytesMax` gets none.
+ *
+ * @param before the state before the component
+ */
+export function withPrevious(before: View, changes: readonly Change[]): Change[] {
+  const latest = new Map<string, KeyState | null>();
+  let bytesLeft: number = limits.encodedBytesMax;
+  return changes.map((change) => {
+    const previous = change.writes.flatMap(({ kind, id, record }) => {
+      if (kind !== "value") return [];
+      const { value, version } = (latest.has(id) ? latest.get(id) : before.get("value", id)) ?? emptyKeyState;
+      latest.set(id, record);
+      return [{ value, version }];
+    });
+    const full = { ...change, previous };
+    const bytes = changeWeight(full);
+    if (bytes > bytesLeft) return change;
+    bytesLeft -= bytes;
+    return full;
   });
 }

@@ -6,6 +6,7 @@ import { cutPosition, digestText } from "../../protocol/epoch-end.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Change, InstanceId, Write } from "../../protocol/types.ts";
+import { changeBytes } from "../core/at-once.ts";
 import { allOpen, type Context, isCopying } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { readInstances } from "../core/read-instances.ts";
@@ -68,7 +69,7 @@ async function changesBetween(ctx: Context, after: string, last: string) {
     if (page === null && changes.length === 0) return null;
     if (page === null || page.changes.length === 0) break;
     for (const one of page.changes) {
-      bytes += one.change.writes.reduce((sum, write) => sum + writeBytes(write), 32);
+      bytes += 32 + changeBytes(one.change);
       if (position === last || (changes.length > 0 && bytes > limits.pageBytesMax)) return { changes, position };
       changes.push(one.change);
       position = one.position;

@@ -7,6 +7,7 @@ import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { audience, type Context } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
+import { resetPrevious } from "../execution/previous.ts";
 import type { Store } from "../ports.ts";
 import { DamagedRecord } from "../ports.ts";
 
@@ -64,6 +65,7 @@ export async function repairDamage(ctx: Context): Promise<void> {
       () => false,
     );
     if (isWhole) ctx.damaged.delete(name);
+    else if (ref.kind === "previous") await resetPrevious(ctx);
     if (isWhole || ref.kind !== "value") continue;
     for (const peer of audience(ctx)) {
       const { reply } = await ctx.peers

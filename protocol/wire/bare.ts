@@ -11,7 +11,7 @@ import type { Bytes } from "../types.ts";
 
 export { BareError, readBool, readI64, readU8, readUintSafe } from "@bare-ts/lib";
 
-const CONFIG = Config({ maxBufferLength: 64 * 1024 * 1024 });
+const CONFIG = Config({ maxBufferLength: limits.encodedBytesMax });
 /** Small records share one buffer. A buffer for each of them would cost more than its content. */
 const SLAB_BYTES = 64 * 1024;
 /** For shorter texts a loop over the characters is faster than TextDecoder. */
@@ -42,6 +42,7 @@ export function encodeWith<T>(write: (bc: ByteCursor, value: T) => void, value: 
   reserve(bc, room);
   bc.offset += room;
   write(bc, value);
+  assertFits(bc.offset - bc.start);
   const bytes = new Uint8Array(bc.bytes.buffer as ArrayBuffer, bc.start, bc.offset - bc.start);
   if (bc.bytes.length === SLAB_BYTES) slab = bc;
   return bytes;
@@ -185,11 +186,16 @@ export function reserve(bc: ByteCursor, length: number): void {
 function moveOn(bc: ByteCursor, length: number): void {
   const written = bc.bytes.subarray(bc.start, bc.offset);
   const wanted = written.length + length;
-  assert(wanted <= CONFIG.maxBufferLength, "encode: the message is too long");
+  assertFits(wanted);
   const bytes = new Uint8Array(Math.max(SLAB_BYTES, Math.min(2 * wanted, CONFIG.maxBufferLength)));
   bytes.set(written);
   bc.bytes = bytes;
   bc.view = new DataView(bytes.buffer);
   bc.start = 0;
   bc.offset = written.length;
+}
+
+/** Reads the limit at each call, so that the simulator can scale it down. */
+function assertFits(length: number): void {
+  assert(length <= limits.encodedBytesMax, "encode: the message is too long");
 }

@@ -1,8 +1,11 @@
-/** Estimates how many bytes a value takes in a message or a record. */
-import type { Bytes, Command, Deps, Entry, Expectation, Value } from "../types.ts";
+/** Estimates how many bytes a value or a change takes in a message or a record. */
+import { outcomeBytes } from "../results.ts";
+import type { Bytes, Change, Command, Deps, Entry, Expectation, Value, Write } from "../types.ts";
 
 const ID_BYTES = 6;
 const LEASE_BYTES = 16;
+/** Upper bounds for the tags, lengths and numbers around the keys and values of a change. */
+const FRAMING_BYTES = { change: 32, write: 96, previous: 16 };
 
 /** The size of a value with its deps. Where thousands of instances wait for each other, most of it is deps. */
 export function instanceWeight(value: Value, { explicit }: Deps): number {
@@ -55,4 +58,21 @@ function expectationWeight(expect: Expectation): number {
 
 function bytesWeight(value: Bytes | null): number {
   return 8 + (value === null ? 0 : value.length);
+}
+
+/** An upper bound of the stored size of a change, with its checksum and its previous values. */
+export function changeWeight(change: Change): number {
+  return change.writes.reduce((sum, write) => sum + writeWeight(write), FRAMING_BYTES.change + previousWeight(change));
+}
+
+export function previousWeight({ previous = [] }: Change): number {
+  return previous.reduce((sum, { value }) => sum + FRAMING_BYTES.previous + (value?.length ?? 0), 0);
+}
+
+function writeWeight(write: Write): number {
+  const bytes = FRAMING_BYTES.write + write.id.length;
+  if (write.kind === "value") return bytes + (write.record?.value?.length ?? 0);
+  // A result with a lease id takes up to twice the bytes that `outcomeBytes` counts for it besides its value.
+  if (write.kind === "row" && write.record !== null) return bytes + 2 * outcomeBytes(write.record.outcome);
+  return bytes;
 }

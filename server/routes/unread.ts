@@ -23,8 +23,10 @@ export function createUnread() {
       if (!readers.has(text)) bytes += text.length;
       readers.set(text, (readers.get(text) ?? 0) + 1);
     }
+    // One change with its previous values may exceed the limit. Its watchers would be closed at every retry, and never get past it.
+    const pageBytes = texts.reduce((sum, { length }) => sum + length, 0);
     for (const slowest of waiting.keys()) {
-      if (bytes <= limits.watchUnreadBytesMax) return;
+      if (bytes <= Math.max(limits.watchUnreadBytesMax, pageBytes)) return;
       slowest.destroy();
       remove(slowest);
     }

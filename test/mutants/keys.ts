@@ -1,6 +1,6 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
-/** spec/KEYS.md: a rule about idempotency keys is left out. */
+/** spec/KEYS.md: a rule about idempotency keys or previous values is left out. */
 export const keys: readonly Mutant[] = [
   mutant(
     "K",
@@ -33,5 +33,21 @@ export const keys: readonly Mutant[] = [
     "closed !== null && hour > closed &&",
     "closed !== null &&",
     "proposals/hours: an hour of long ago",
+  ),
+  mutant(
+    "K",
+    "previous values have no bound",
+    "proposals/execution/previous.ts",
+    "if (bytes > bytesLeft) return change;",
+    "",
+    "proposals/large-changes: a proposal of deletes",
+  ),
+  mutant(
+    "K",
+    "previous values do not count towards a transaction",
+    "proposals/execution/execute.ts",
+    "bytes += previousWeight(change);",
+    "",
+    "proposals/large-changes: a backlog",
   ),
 ];
