@@ -33,11 +33,14 @@ export type Health = {
   readonly hears: { readonly heard: readonly number[]; readonly silent: readonly number[] } | null;
   /** Why the server that was asked does not know what this datacenter says of itself. null: it knows, or does not tell. */
   readonly untold: string | null;
+  /** A refused reload, or certificates that fail the handshake test. Absent if there is none, or its build does not report them. */
+  readonly settingsProblems?: readonly string[];
 };
 
 /** What a datacenter says of itself. Older builds say less. */
 type OwnView = {
   readonly build?: string;
+  readonly settingsProblems?: readonly string[];
   readonly processes?: readonly { readonly format: number }[];
   readonly status?: string;
   readonly epoch?: number;
@@ -87,7 +90,7 @@ function healthOf(
   { reached, told }: { readonly reached: Reached | RequestError; readonly told: Told | undefined },
 ): Health {
   const { id, name, apiUrl } = member;
-  const { build = null, processes, peers, status = member.status, epoch = null } = told?.own ?? {};
+  const { build = null, settingsProblems = [], processes, peers, status = member.status, epoch = null } = told?.own ?? {};
   const ids = (reachable: boolean) => peers?.filter((peer) => peer.reachable === reachable).map((peer) => peer.id) ?? [];
   const hears = peers === undefined ? null : { heard: ids(true), silent: ids(false) };
   const common = {
@@ -99,6 +102,7 @@ function healthOf(
     knowsFormat: Math.min(...(processes ?? [{ format: 1 }]).map(({ format }) => format)),
     hears,
     untold: told?.error ?? null,
+    ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
   };
   if (reached instanceof RequestError)
     return {

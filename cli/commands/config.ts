@@ -2,15 +2,16 @@ import { withoutUser } from "../../input/without-user.ts";
 import { describeCertificate } from "../../server/access/certificates.ts";
 import { ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
 import type { Flags } from "../../server/settings/sources.ts";
+import { tlsFaults } from "../../server/settings/tls.ts";
 import { printableUrl } from "../../server/telemetry/log.ts";
 import { connectionSettings } from "../../server/temporal/connection.ts";
 import { exit, UsageError } from "../exit.ts";
 import { json, line, note, table } from "../output.ts";
 
 /** @throws UsageError with every wrong setting */
-export function settingsOf(flags: Flags): Settings {
+export function settingsOf(flags: Flags, role: "server" | "worker" = "server"): Settings {
   try {
-    return loadSettings({ flags, environment: process.env });
+    return loadSettings({ flags, environment: process.env, role });
   } catch (error) {
     if (error instanceof ConfigError) throw new UsageError(error.message);
     throw error;
@@ -37,7 +38,8 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
     tokens: tokens.length,
     wanOneWayMs: Object.fromEntries(wanOneWayMs),
   };
-  for (const warning of warnings) note(`epoxy: ${warning}`);
+  // A process starts despite these, so the exit code stays 0: unit files run this command before the start.
+  for (const warning of new Set([...warnings, ...(await tlsFaults(plain))])) note(`epoxy: ${warning}`);
   if (asJson === true) json(shown);
   else
     line(

@@ -3,6 +3,6 @@ import { settingsOf } from "./config.ts";
 import { endOnFailure } from "./end-on-failure.ts";
 
 export async function worker(flags: Flags): Promise<void> {
-  const settings = settingsOf(flags);
-  await endOnFailure(async () => (await import("../../server/run-worker.ts")).runWorker(settings, () => settingsOf(flags)));
+  const settings = settingsOf(flags, "worker");
+  await endOnFailure(async () => (await import("../../server/run-worker.ts")).runWorker(settings, () => settingsOf(flags, "worker")));
 }

@@ -92,8 +92,12 @@ export function createAuthority(name: string): Authority {
   return { ...issuer, cert, key: pemOf(privateKey) };
 }
 
-export function issue(authority: Authority, hosts: readonly string[], given: Partial<Wanted> = {}): Issued {
-  const { privateKey, publicKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
+export function issue(
+  authority: Authority,
+  hosts: readonly string[],
+  given: Partial<Wanted> = {},
+  { privateKey, publicKey }: Pick<Authority, "privateKey" | "publicKey"> = generateKeyPairSync("ec", { namedCurve: "prime256v1" }),
+): Issued {
   const wanted: Wanted = { subject: hosts[0] ?? "", hosts, fromMs: Date.now(), days: 365, usedBy: ["server", "client"], ...given };
   return { cert: certificate(wanted, publicKey, authority), key: pemOf(privateKey) };
 }

@@ -2,15 +2,22 @@
 import type { FastifyInstance } from "fastify";
 import type { Live } from "./live.ts";
 
-/** An origin such as `https://app.example`, or `*` for all. */
+/** In lower case: an origin such as `https://app.example`, a wildcard such as `https://*.example.org`, or `*` for all. */
 export type Origins = Live<readonly string[]>;
 
 /** Browsers take no more than two hours. */
 const PREFLIGHT_SECONDS = 7_200;
 
 export function isAllowedOrigin(origins: Origins, origin: string | undefined): boolean {
-  const allowed = origins.now();
-  return origin !== undefined && (allowed.includes(origin) || allowed.includes("*"));
+  return origin !== undefined && origins.now().some((allowed) => matches(allowed, origin.toLowerCase()));
+}
+
+/** A wildcard matches subdomains at any depth, with the same scheme and port, and not the domain itself. */
+function matches(allowed: string, origin: string): boolean {
+  if (allowed === "*" || allowed === origin) return true;
+  const [before = "", after] = allowed.split("*");
+  if (after === undefined || !origin.startsWith(before) || !origin.endsWith(after)) return false;
+  return /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(origin.slice(before.length, -after.length));
 }
 
 /** Call it before any hook that may refuse a request: a page cannot read a refusal without these headers either. */

@@ -39,6 +39,8 @@ export type AppDeps = {
   /** Without any, the API is open to every caller. settings.ts allows that on the loopback, or with --insecure. */
   readonly tokens: Live<readonly ApiToken[]>;
   readonly allowedOrigins: Origins;
+  /** Why the last reload was refused, and why the certificates in use fail the handshake test. They do not affect readiness. */
+  readonly settingsProblems?: () => Promise<readonly string[]>;
   /** Sign the questions to other datacenters. */
   readonly peerSecrets: readonly Secret[];
   /** For these questions. */

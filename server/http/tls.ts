@@ -3,7 +3,7 @@ import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import { createServer, TLSSocket } from "node:tls";
 import type { FastifyBaseLogger } from "fastify";
-import type { Tls } from "../access/certificates.ts";
+import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 import { refuseOnSocket } from "./errors.ts";
 
@@ -16,14 +16,13 @@ const LOG_EVERY_MS = 10_000;
 export function speakTls(server: Server, { now, onChange }: Live<Tls | null>, log: FastifyBaseLogger): void {
   const first = now();
   if (first === null) return;
-  const context = ({ cert, key, ca }: Tls) => ({ cert, key: key.reveal(), ...(ca === null ? {} : { ca }) });
   const isMutual = first.ca !== null;
   // It never listens: it gets the connections of the HTTP server, and gives them back decrypted. It rejects no certificate itself, since the
   // caller would then see nothing but a closed connection.
-  const tls = createServer({ ...context(first), requestCert: isMutual, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_MS });
+  const tls = createServer({ ...secureOptions(first), requestCert: isMutual, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_MS });
   onChange(() => {
     const next = now();
-    if (next !== null) tls.setSecureContext(context(next));
+    if (next !== null) tls.setSecureContext(secureOptions(next));
   });
 
   const takeHttp = server.listeners("connection") as ((socket: Socket) => void)[];

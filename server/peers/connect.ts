@@ -1,6 +1,6 @@
 /** Connections to other datacenters: by TLS where the URL begins with https://, with the certificate that this datacenter has now. */
 import { buildConnector } from "undici";
-import type { Tls } from "../access/certificates.ts";
+import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 
 export type ConnectPeer = buildConnector.connector;
@@ -12,7 +12,7 @@ const ADDRESS_MS = 1_000;
 export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectPeer {
   const make = () => {
     const tls = now();
-    const own = tls === null ? {} : { cert: tls.cert, key: tls.key.reveal(), ...(tls.ca === null ? {} : { ca: tls.ca }) };
+    const own = tls === null ? {} : secureOptions(tls);
     return buildConnector({ timeout: CONNECT_MS, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS, ...own });
   };
   let connect = make();

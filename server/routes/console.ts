@@ -56,7 +56,7 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   });
 }
 
-export async function ownView(deps: AppDeps): Promise<OwnView> {
+export async function ownView(deps: AppDeps): Promise<OwnView & { readonly settingsProblems: readonly string[] }> {
   const { replica } = deps;
   const report = replica.report();
   const atMs = deps.clock.monotonicMs();
@@ -70,6 +70,7 @@ export async function ownView(deps: AppDeps): Promise<OwnView> {
     status: report.status,
     epoch: report.epoch,
     problems: [...report.problems, ...deps.readyProblems()],
+    settingsProblems: (await deps.settingsProblems?.()) ?? [],
     peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({ id, reachable, roundTripMs, lag })),
     openInstances: report.openInstances,
     atMs,

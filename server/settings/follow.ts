@@ -1,86 +1,98 @@
-/** Reads the settings again on SIGHUP and when a file of them has changed. A running process takes over those that it can change. */
-import { statSync } from "node:fs";
+/** Reloads the settings on SIGHUP and when one of their files changes. A reload is validated first, and applied whole or not at all. */
 import type { Logger } from "../../proposals/ports.ts";
-import type { Tls } from "../access/certificates.ts";
 import { live } from "../access/live.ts";
-import { Secret } from "../access/secret.ts";
+import { awaitingRestart, isSame, RELOADABLE, type Reloadable, refuseBrokenTls, refuseOpening, reloaded } from "./changes.ts";
+import { pollFiles } from "./poll-files.ts";
 import type { Settings } from "./settings.ts";
+import { tlsFaults } from "./tls.ts";
 
-const LOOK_EVERY_MS = 2_000;
+const POLL_MS = 2_000;
+/** Certificates expire while they are in use, but an open console must not cost a handshake per second. */
+const RECHECK_MS = 60_000;
+const LOGGED_AS = {
+  tokens: "tokens",
+  allowedOrigins: "allowedOrigins",
+  apiTls: "the API's certificate",
+  peerTls: "the certificate for peers",
+};
 
 type Input = {
   readonly settings: Settings;
   /** Loads them from the same flags, variables and files. @throws ConfigError */
   readonly again: () => Settings;
   readonly log: Logger;
+  readonly pollMs?: number;
+  /** Stops the reloads. */
+  readonly signal?: AbortSignal;
 };
 
-export function followSettings({ settings, again, log }: Input) {
-  const tokens = live(settings.tokens);
-  const allowedOrigins = live(settings.allowedOrigins);
-  const apiTls = live(settings.apiTls);
-  const peerTls = live(settings.peerTls);
-  const takeOver = () => {
-    try {
-      const next = again();
-      const changed = [
-        ...replace(tokens, next.tokens, "tokens"),
-        ...replace(allowedOrigins, next.allowedOrigins, "allowedOrigins"),
-        // Whether a port speaks TLS, and asks callers for certificates, is decided at the start.
-        ...(isSameKind(apiTls.now(), next.apiTls) ? replace(apiTls, next.apiTls, "the API's certificate") : []),
-        ...(isSameKind(peerTls.now(), next.peerTls) ? replace(peerTls, next.peerTls, "the certificate for peers") : []),
-      ];
-      for (const warning of next.warnings) if (!settings.warnings.includes(warning)) log.warn({}, warning);
-      if (changed.length > 0) log.info({ settings: changed }, "these settings have changed, and count from now on");
-    } catch (error) {
-      log.error({ error: error instanceof Error ? error.message : String(error) }, "the changed settings are wrong: the earlier ones stay");
-    }
+export function followSettings({ settings, again, log, pollMs = POLL_MS, signal }: Input) {
+  const values = {
+    tokens: live(settings.tokens),
+    allowedOrigins: live(settings.allowedOrigins),
+    apiTls: live(settings.apiTls),
+    peerTls: live(settings.peerTls),
+  };
+  let running: Reloadable = settings;
+  let accepted = settings;
+  let refusal: string | null = null;
+  let warned = settings.warnings;
+  const warn = (warnings: readonly string[]) => {
+    for (const warning of new Set(warnings)) if (!warned.includes(warning)) log.warn({}, warning);
+    warned = warnings;
   };
 
-  const { files } = settings;
-  let taken = stampOf(files);
-  let seen = taken;
-  setInterval(() => {
-    const stamp = stampOf(files);
-    // A file that changed since the last look may still be half written.
-    if (stamp === seen && stamp !== taken) {
-      taken = stamp;
-      takeOver();
-    }
-    seen = stamp;
-  }, LOOK_EVERY_MS).unref();
-  // It must not end a server that still waits for Redis, nor a worker. So this is called before they wait for anything.
-  if (files.length > 0) process.on("SIGHUP", takeOver);
-  return { tokens, allowedOrigins, apiTls, peerTls };
-}
+  const apply = (next: Settings, after: Reloadable, isSignal: boolean) => {
+    const changed = RELOADABLE.filter((name) => !isSame(running[name], after[name]));
+    if (running.tokens.length > 0 && after.tokens.length === 0) log.warn({}, "no token is left: the API is now open to every client");
+    for (const name of changed) values[name].set(after[name] as never);
+    if (changed.length > 0)
+      log.info({ settings: changed.map((name) => LOGGED_AS[name]) }, "these settings have changed, and count from now on");
+    const waiting = awaitingRestart(settings, next);
+    if (waiting.length > 0 && (isSignal || !isSame(waiting, awaitingRestart(settings, accepted))))
+      log.warn({ settings: waiting }, "these settings have changed, but take effect only after a restart");
+    if (!isSignal && !isSame(accepted.replicas, next.replicas))
+      log.warn({ settings: ["replicas"] }, "the list of replicas has changed, but takes effect only when a server gets SIGHUP or restarts");
+    [running, accepted, refusal] = [after, next, null];
+  };
 
-function isSameKind(now: Tls | null, next: Tls | null): boolean {
-  return (now === null) === (next === null) && (now?.ca === null) === (next?.ca === null);
-}
-
-/** @returns the name if the value is another one */
-function replace<T>(setting: ReturnType<typeof live<T>>, next: T, name: string): string[] {
-  if (textOf(setting.now()) === textOf(next)) return [];
-  setting.set(next);
-  return [name];
-}
-
-function textOf(value: unknown): string {
-  return JSON.stringify(value, function (this: Record<string, unknown>, key: string, shown: unknown) {
-    const given = this[key];
-    return given instanceof Secret ? given.reveal() : shown;
-  });
-}
-
-/** Changes with the files, and when one can no longer be found or opened. A pipe can be read only once, so it never changes. */
-function stampOf(files: readonly string[]): string {
-  const stamps = files.map((file) => {
+  const reload = async (cause: "signal" | "change" | "retry") => {
     try {
-      const found = statSync(file);
-      return found.isFile() ? `${found.ino} ${found.size} ${found.mtimeMs}` : "";
-    } catch {
-      return "";
+      const next = again();
+      const after = reloaded(running, next);
+      refuseOpening(settings, running, next);
+      await refuseBrokenTls(running.apiTls, after.apiTls);
+      await refuseBrokenTls(running.peerTls, after.peerTls);
+      const faults = await tlsFaults(next);
+      apply(next, after, cause === "signal");
+      warn([...next.warnings, ...faults]);
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error);
+      if (cause !== "retry" || message !== refusal) log.error({ error: message }, "the changed settings are wrong: the earlier ones stay");
+      refusal = message;
     }
-  });
-  return stamps.join();
+  };
+  // Reloads run one at a time, after the startup check, so that a slow one cannot overwrite a later one.
+  let queue = tlsFaults(settings).then((faults) => warn([...settings.warnings, ...faults]));
+  const enqueue = (cause: Parameters<typeof reload>[0]) => {
+    queue = queue.then(() => reload(cause));
+    return queue;
+  };
+
+  // SIGHUP must not end a server that still waits for Redis, nor a worker. So this is called before they wait for anything.
+  if (settings.files.length > 0) {
+    const onHangup = () => void enqueue("signal");
+    process.on("SIGHUP", onHangup);
+    signal?.addEventListener("abort", () => process.off("SIGHUP", onHangup));
+    pollFiles({ files: () => accepted.files, hasFailed: () => refusal !== null, reload: enqueue, pollMs, signal });
+  }
+  let checked: { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> } | undefined;
+  /** Why the files on disk were refused, and why the certificates in use fail the handshake test now. */
+  const settingsProblems = async (): Promise<string[]> => {
+    await queue;
+    const nowMs = performance.now();
+    if (checked?.of !== running || nowMs - checked.atMs > RECHECK_MS) checked = { of: running, atMs: nowMs, faults: tlsFaults(running) };
+    return [...(refusal === null ? [] : [`the last reload was refused: ${refusal}`]), ...(await checked.faults)];
+  };
+  return { ...values, settingsProblems };
 }

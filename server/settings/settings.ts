@@ -5,11 +5,13 @@ import { unknownVariables } from "../../input/unknown-variables.ts";
 import { quoteUrl } from "../../input/without-user.ts";
 import { parseRedisUrl as readRedisUrl } from "../../proposals/store/redis-url.ts";
 import { CONTROL_CHARACTER, MEMBER_NAME, parseMemberUrl } from "../../protocol/parse-member.ts";
-import type { Tls } from "../access/certificates.ts";
+import type { LoadedTls } from "../access/certificates.ts";
 import type { Secret } from "../access/secret.ts";
 import type { ApiToken } from "../access/tokens.ts";
 import { LOG_LEVELS, type LogLevel } from "../telemetry/log.ts";
 import { type DesiredReplica, desiredReplicas, type ReadFile, readConfigFile } from "./config-file.ts";
+import { parseOrigins } from "./origins.ts";
+import { createPathResolver } from "./paths.ts";
 import { apiTokens, peerSecrets } from "./saved-secrets.ts";
 import { createSources, type Environment, type Flags, variable } from "./sources.ts";
 import { readTls } from "./tls.ts";
@@ -25,8 +27,8 @@ export type Settings = {
   readonly peerListen: Listen;
   readonly peerUrl: string;
   /** null: the port speaks HTTP without TLS. */
-  readonly apiTls: Tls | null;
-  readonly peerTls: Tls | null;
+  readonly apiTls: LoadedTls | null;
+  readonly peerTls: LoadedTls | null;
   /** Where a worker serves its metrics; null: it serves none. A server has them on its API. */
   readonly metricsListen: Listen | null;
   /** May contain a password: print it with `printableUrl` only. */
@@ -71,14 +73,20 @@ export class ConfigError extends Error {
 
 export const NAME_DEFAULT = "dc-1";
 
-/**
- * @param input.environment usually `process.env`
- * @throws ConfigError
- */
-export function loadSettings(input: { readonly flags: Flags; readonly environment: Environment; readonly readFile?: ReadFile }): Settings {
+type Input = {
+  readonly flags: Flags;
+  /** Usually `process.env`. */
+  readonly environment: Environment;
+  readonly readFile?: ReadFile;
+  /** A worker listens only on `metricsListen`. The default is a server. */
+  readonly role?: "server" | "worker";
+};
+
+/** The TLS handshake test is asynchronous, so it is a separate step: `tlsFaults` in tls.ts. @throws ConfigError */
+export function loadSettings(input: Input): Settings {
   const problems: string[] = [];
   const warnings = unknownVariables(input.environment);
-  const { flags, environment, readFile = readFileSync } = input;
+  const { flags, environment, readFile = readFileSync, role = "server" } = input;
   const configFile = flags.config ?? variable(environment, "EPOXY_CONFIG");
   const file = configFile === null ? {} : readConfigFile(configFile, readFile, problems);
   const { said, sources } = createSources({ flags, environment, file }, warnings);
@@ -96,7 +104,8 @@ export function loadSettings(input: { readonly flags: Flags; readonly environmen
   }
   const apiListen = parseListen("api-listen", said("apiListen") ?? "127.0.0.1:7110", problems);
   const peerListen = parseListen("peer-listen", said("peerListen") ?? "127.0.0.1:7111", problems);
-  const tlsFiles = (["apiTlsCert", "apiTlsKey", "peerTlsCert", "peerTlsKey", "peerTlsCa"] as const).map(said);
+  const open = createPathResolver({ configFile, readFile, said, sources }, warnings);
+  const tlsFiles = (["apiTlsCert", "apiTlsKey", "peerTlsCert", "peerTlsKey", "peerTlsCa"] as const).map(open);
   const [apiCert = null, apiKey = null, peerCert = null, peerKey = null, peerCa = null] = tlsFiles;
   const apiUrl = parseHttpUrl("api-url", said("apiUrl"), { listen: apiListen, isTls: apiCert !== null }, problems);
   const peerUrl = parseHttpUrl("peer-url", said("peerUrl"), { listen: peerListen, isTls: peerCert !== null }, problems);
@@ -111,10 +120,13 @@ export function loadSettings(input: { readonly flags: Flags; readonly environmen
     bootstrap: parseBoolean("EPOXY_BOOTSTRAP", said("bootstrap"), problems),
     apiListen,
     apiUrl,
-    apiTls: readTls({ port: "api", cert: apiCert, key: apiKey, ca: null, url: apiUrl, readFile }, notes),
+    apiTls: readTls(
+      { port: "api", cert: apiCert, key: apiKey, ca: null, url: apiUrl, listens: role === "server" || metricsListen !== null },
+      notes,
+    ),
     peerListen,
     peerUrl,
-    peerTls: readTls({ port: "peer", cert: peerCert, key: peerKey, ca: peerCa, url: peerUrl, readFile }, notes),
+    peerTls: readTls({ port: "peer", cert: peerCert, key: peerKey, ca: peerCa, url: peerUrl, listens: role === "server" }, notes),
     metricsListen: metricsListen === null ? null : parseListen("metrics-listen", metricsListen, problems),
     redisUrl: parseRedisUrl(said("redis") ?? "redis://127.0.0.1:6379", problems),
     temporal: {
@@ -125,13 +137,15 @@ export function loadSettings(input: { readonly flags: Flags; readonly environmen
     peerSecrets: peerSecrets({ environment, file, readFile }, notes),
     tokens: apiTokens({ environment, file, readFile }, notes),
     allowedHosts: parseHosts(said("allowedHosts") ?? "", problems),
-    allowedOrigins: parseOrigins(said("allowedOrigins") ?? "", problems),
+    allowedOrigins: parseOrigins(said("allowedOrigins") ?? "", notes),
     insecure: parseBoolean("EPOXY_INSECURE", said("insecure"), problems),
     logLevel: isLogLevel(logLevel) ? logLevel : "info",
     wanOneWayMs: parseWan(variable(environment, "EPOXY_WAN"), problems),
     replicas: desiredReplicas(file, problems),
     configFile,
-    files: [configFile, ...tlsFiles].filter((each) => each !== null),
+    files: [configFile, variable(environment, "EPOXY_PEER_SECRET_FILE"), ...tlsFiles.map((each) => each?.path ?? null)].filter(
+      (each) => each !== null,
+    ),
     sources,
     warnings,
   };
@@ -223,16 +237,6 @@ function parseHosts(text: string, problems: string[]): string[] {
     if (!/^\.?[a-z0-9_-]+(\.[a-z0-9_-]+)*$|^$/.test(name))
       problems.push(`allowed-hosts must be names without port, with commas between: ${JSON.stringify(name.slice(0, 80))}`);
   return names.filter((name) => name !== "");
-}
-
-function parseOrigins(text: string, problems: string[]): string[] {
-  const given = text.split(",").flatMap((each) => each.trim() || []);
-  return given.map((each) => {
-    const { origin, href } = URL.canParse(each) ? new URL(each) : { origin: "null", href: "" };
-    if (each === "*" || (/^https?:/.test(origin) && href === `${origin}/`)) return each === "*" ? each : origin;
-    problems.push(`allowed-origins must be origins like https://app.example, or *, with commas between: ${quoteUrl(each)}`);
-    return each;
-  });
 }
 
 export function parseRedisUrl(text: string, problems: string[]): string {

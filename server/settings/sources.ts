@@ -28,7 +28,9 @@ const VARIABLES = {
   allowedOrigins: ["EPOXY_ALLOWED_ORIGINS"],
   insecure: ["EPOXY_INSECURE"],
 } as const satisfies Partial<Record<keyof ConfigFile, readonly string[]>>;
-type Setting = keyof typeof VARIABLES;
+export type Setting = keyof typeof VARIABLES;
+
+export const FROM_FILE = "the config file";
 
 /** The flags that the command line has; others are undefined. */
 export type Flags = { readonly [K in Exclude<Setting, "temporalUi" | "bootstrap" | "insecure"> | "config"]?: string | undefined } & {
@@ -53,7 +55,7 @@ export function createSources(
     const all: readonly (readonly [string, string | boolean | readonly string[] | null | undefined])[] = [
       [flag, (flags as Partial<Record<Setting, string | boolean>>)[setting]],
       ...VARIABLES[setting].map((name) => [name, variable(environment, name)] as const),
-      ["the config file", inFile],
+      [FROM_FILE, inFile],
     ];
     const [source, value] = all.find(([, each]) => each !== undefined && each !== null) ?? [];
     if (source === undefined) return null;

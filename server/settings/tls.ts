@@ -1,57 +1,57 @@
-/** Reads the certificates and keys of the two ports from their files. */
-import { decodeText } from "../../input/decode.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
-import { authorityTroubles, certificatesIn, certificateTroubles, keyFor, type Tls } from "../access/certificates.ts";
-import type { ReadFile } from "./config-file.ts";
+/** Loads and checks the certificates and keys of the two ports. */
+import { certificateTroubles, type LoadedTls } from "../access/certificates.ts";
+import { certificatesIn, keyFor, pemText } from "../access/pem.ts";
+import { handshakeFault, loadFault } from "../access/tls-faults.ts";
+import type { OpenedFile } from "./paths.ts";
 
 type Input = {
   readonly port: "api" | "peer";
-  /** The paths of the files; null for those that are not set. */
-  readonly cert: string | null;
-  readonly key: string | null;
-  readonly ca: string | null;
+  /** null for those that are not set. */
+  readonly cert: OpenedFile | null;
+  readonly key: OpenedFile | null;
+  readonly ca: OpenedFile | null;
   /** Where others reach the port. */
   readonly url: string;
-  readonly readFile: ReadFile;
+  /** Whether this process listens on the port. If not, it can start with files that OpenSSL cannot load. */
+  readonly listens: boolean;
 };
 type Notes = { readonly problems: string[]; readonly warnings: string[] };
+export type TlsSettings = { readonly apiTls: LoadedTls | null; readonly peerTls: LoadedTls | null };
 
-/** A certificate that others refuse is only a warning: without this process, a datacenter would be away for certain. */
-export function readTls({ port, cert, key, ca, url, readFile }: Input, { problems, warnings }: Notes): Tls | null {
+/** A certificate that others may reject is only a warning: without this process, the datacenter would be unreachable for certain. */
+export function readTls({ port, cert, key, ca, url, listens }: Input, { problems, warnings }: Notes): LoadedTls | null {
   if (cert === null && key === null && ca === null) return null;
   if (cert === null || key === null) {
     problems.push(`${port}-tls-cert and ${port}-tls-key belong together: set both${ca === null ? "" : `, or leave ${port}-tls-ca out`}`);
     return null;
   }
-  const read = <T>(name: string, path: string, parse: (text: string) => T): T | null => {
+  const nameOf = (setting: string, file: OpenedFile | null) => `${port}-tls-${setting} ${file?.path ?? "(not set)"}`;
+  const read = <T>(setting: "cert" | "key" | "ca", file: OpenedFile, parse: (text: string) => T) => {
     try {
-      return parse(textOf(readFile, path));
+      if ("error" in file) throw new Error(file.error);
+      const text = pemText(file.bytes, setting === "key" ? "key" : "certificates");
+      return { text, parsed: parse(text) };
     } catch (error) {
-      problems.push(`${port}-tls-${name} ${path}: ${(error as Error).message}`);
+      problems.push(`${nameOf(setting, file)}: ${(error as Error).message}`);
       return null;
     }
   };
-  const both =
-    <T>(parse: (text: string) => T) =>
-    (text: string) => ({ text, parsed: parse(text) });
-  const chain = read("cert", cert, both(certificatesIn));
-  const authorities = ca === null ? null : read("ca", ca, both(certificatesIn));
-  const secret = chain && read("key", key, (text) => keyFor(chain.parsed[0], text));
-  if (chain === null || secret === null || (ca !== null && authorities === null)) return null;
-  const troubles = [
-    ...(URL.canParse(url) ? certificateTroubles(chain.parsed[0], url) : []),
-    ...(authorities === null ? [] : authorityTroubles(chain.parsed, authorities.parsed)),
-  ];
-  for (const trouble of troubles) warnings.push(`the certificate of ${port}-tls-cert ${cert} ${trouble}`);
+  const names = { cert: nameOf("cert", cert), ca: nameOf("ca", ca) };
+  const chain = read("cert", cert, certificatesIn);
+  const trusted = ca && read("ca", ca, certificatesIn);
+  const secret = chain && read("key", key, (text) => keyFor(chain.parsed, text, names.cert));
+  if (chain === null || secret === null || (ca !== null && trusted === null)) return null;
+  const tls = { cert: chain.text, key: secret.parsed, ca: trusted?.text ?? null, names };
+  const unloadable = loadFault(tls);
+  if (unloadable !== null) (listens ? problems : warnings).push(unloadable);
+  for (const trouble of URL.canParse(url) ? certificateTroubles(chain.parsed[0], url) : [])
+    warnings.push(`the certificate of ${names.cert} ${trouble}`);
   if (url.startsWith("http:")) warnings.push(`${port}-url begins with http://, but the port speaks TLS: others need https://`);
-  return { cert: chain.text, key: secret, ca: authorities?.text ?? null };
+  return tls;
 }
 
-/** @throws Error with the reason in words */
-function textOf(readFile: ReadFile, path: string): string {
-  try {
-    return decodeText(readFile(path));
-  } catch (error) {
-    throw new Error(whyUnreadable(error));
-  }
+/** Runs the handshake test for both ports. A fault that `readTls` also warns of has the same text there. */
+export async function tlsFaults({ apiTls, peerTls }: TlsSettings): Promise<string[]> {
+  const faults = await Promise.all([apiTls, peerTls].map((tls) => tls && handshakeFault(tls)));
+  return faults.filter((fault) => fault !== null);
 }

@@ -232,10 +232,12 @@ test("a changed config file counts without a restart, a wrong one for nothing", 
 
   write({ tokens: [{ scope: "admin", token: "a-new-one-for-team-a", prefix: "a/" }] });
   process.emit("SIGHUP");
+  await now.settingsProblems();
   assert.match(errors.join(), /scope admin is for everything/);
   assert.equal(shown().length, 2);
   write({});
   process.emit("SIGHUP");
+  await now.settingsProblems();
   assert.deepEqual(shown(), ["always-the-same-one"]);
 
   // For example in a folder that this user may not open any more.

@@ -154,8 +154,6 @@ describe("the settings say what is wrong with a certificate", () => {
       issued(ours, ["far.example"]),
       /is for DNS:far.example, and not for 127.0.0.1: renew it with this name, or change the URL$/,
     ],
-    ["another authority", issued(others, here), /is not signed by that authority/],
-    ["only for servers", issued(ours, here, { usedBy: ["server"] }), /may not be used by a caller/],
     ["the key of another one", files({ key: issue(ours, here).key }), /^peer-tls-key key: the key does not fit the certificate/],
     ["no certificate", files({ cert: own.key }), /^peer-tls-cert cert: it has no certificate in PEM form/],
     ["no key", files({ key: own.cert }), /^peer-tls-key key: it has no private key in PEM form/],

@@ -1,0 +1,50 @@
+/** Polls the files of the settings for changes. Unlike `fs.watch`, this follows replaced files and swapped symlinks. */
+import { type Stats, statSync } from "node:fs";
+
+const POLLS_PER_RETRY = 5;
+
+type Input = {
+  /** Those that the current settings name. */
+  readonly files: () => readonly string[];
+  /** A failed reload is retried: it may have named a file that is written later, or a certificate that is not valid yet. */
+  readonly hasFailed: () => boolean;
+  readonly reload: (cause: "change" | "retry") => Promise<void>;
+  readonly pollMs: number;
+  readonly signal: AbortSignal | undefined;
+};
+
+export function pollFiles({ files, hasFailed, reload, pollMs, signal }: Input): void {
+  let loaded = stampOf(files());
+  let seen = loaded;
+  let polls = 0;
+  const poll = async () => {
+    if (signal?.aborted) return;
+    const stamp = stampOf(files());
+    // A file that changed since the last poll may still be half written.
+    const isStable = stamp === seen;
+    seen = stamp;
+    if (isStable && stamp !== loaded) {
+      loaded = stamp;
+      await reload("change");
+    } else if (isStable && hasFailed() && ++polls % POLLS_PER_RETRY === 0 && !files().some((file) => statOf(file)?.isFIFO()))
+      await reload("retry");
+    setTimeout(poll, pollMs).unref();
+  };
+  setTimeout(poll, pollMs).unref();
+}
+
+/** Changes with the files, and when one can no longer be found. A pipe can be read only once, so it never changes. */
+function stampOf(files: readonly string[]): string {
+  return files
+    .map(statOf)
+    .map((found) => (found?.isFile() ? `${found.ino} ${found.size} ${found.mtimeMs}` : ""))
+    .join();
+}
+
+function statOf(file: string): Stats | null {
+  try {
+    return statSync(file);
+  } catch {
+    return null;
+  }
+}
