@@ -8,6 +8,8 @@ import { certificatesIn, markerTrouble } from "./pem.ts";
 const RSA_BITS_MIN = 2_048;
 /** Extended key usages (RFC 5280, section 4.2.1.12). */
 const USAGE = { server: "1.3.6.1.5.5.7.3.1", client: "1.3.6.1.5.5.7.3.2" };
+/** The DER of the signature algorithms MD5 with RSA, SHA-1 with RSA and SHA-1 with ECDSA. Node 20 does not expose the algorithm. */
+const WEAK_SIGNATURES = ["06092a864886f70d010104", "06092a864886f70d010105", "06072a8648ce3d0401"];
 const UNKNOWN_ISSUER = /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|^CERT_SIGNATURE_FAILURE$/;
 
 /** A certificate on the path from the leaf to its root. `name` is how messages refer to it. */
@@ -52,10 +54,9 @@ function explain(tls: LoadedTls, failure: HandshakeFailure): string {
   let cause: string | undefined;
   if (/^CERT_(HAS_EXPIRED|NOT_YET_VALID)$/.test(code)) cause = first(({ certificate }) => validityTroubles(certificate)[0]);
   else if (/^INVALID_(PURPOSE|CA)$/.test(code)) cause = first((link) => wrongPurpose(link.certificate, link === path[0], failure));
-  else if (/MD_TOO_WEAK|md too weak/.test(code))
-    cause = `${tls.names.cert} has a certificate signed with a weak hash such as SHA-1: reissue it with SHA-256`;
-  // Node has no code for a small key that is found during verification.
-  else if (/KEY_TOO_SMALL|key too small|^UNSPECIFIED$/.test(code)) cause = first(({ certificate }) => smallKey(certificate));
+  // Node has no code for a small key or a weak hash that is found during verification.
+  else if (/TOO_(SMALL|WEAK)|too (small|weak)|^UNSPECIFIED$/.test(code))
+    cause = first(({ certificate }) => smallKey(certificate) ?? weakHash(certificate));
   return (
     cause ?? `${tls.names.cert} fails a TLS handshake as the ${failure.of} (${code}): inspect it with \`openssl verify\`, and reissue it`
   );
@@ -84,6 +85,10 @@ function smallKey({ publicKey }: X509Certificate): string | undefined {
   return bits < RSA_BITS_MIN
     ? `has a key of ${bits} bits, which is too small: reissue it with an RSA key of at least ${RSA_BITS_MIN} bits, or an ECDSA key`
     : undefined;
+}
+
+function weakHash({ raw }: X509Certificate): string | undefined {
+  return WEAK_SIGNATURES.some((hex) => raw.includes(hex, 0, "hex")) ? "is signed with SHA-1 or MD5: reissue it with SHA-256" : undefined;
 }
 
 /** Follows the issuers as OpenSSL does: in any order within a file, trusted certificates first, and valid ones before expired ones. */

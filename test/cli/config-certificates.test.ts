@@ -1,0 +1,29 @@
+/** The commands report broken certificate files in words. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createAuthority, issue } from "../../cli/dev/certificates.ts";
+import { configFolder, intermediateCa, loopback } from "../support/certificates.ts";
+import { runCli } from "./api-stub.ts";
+
+const issuing = intermediateCa(createAuthority("root"), "issuing");
+const { cert, key } = issue(issuing, loopback);
+
+test("config check warns of files that fail a handshake, and exits with 0 since a server starts with them", async (t) => {
+  const paths = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };
+  const { config } = configFolder(t, paths, { "peer.pem": cert, "peer.key": key, "ca.pem": issuing.cert });
+  const { code, stderr } = await runCli(["config", "check", "--config", config]);
+  assert.equal(code, 0);
+  assert.match(stderr, /^epoxy: peer-tls-ca .*ca\.pem has the intermediate CA .*: add the root CA "CN=root" to that file\n$/);
+});
+
+test("a server with a file that OpenSSL cannot load exits without a stack trace", async (t) => {
+  const { config } = configFolder(
+    t,
+    { apiTlsCert: "api.pem", apiTlsKey: "api.key" },
+    { "api.pem": cert.trim() + issuing.cert, "api.key": key },
+  );
+  const { code, stderr } = await runCli(["server", "--config", config, "--redis", "redis://127.0.0.1:1"]);
+  assert.equal(code, 2);
+  assert.match(stderr, /api-tls-cert .*api\.pem: line \d+ joins two PEM blocks/);
+  assert.doesNotMatch(stderr, /^\s+at /m);
+});
