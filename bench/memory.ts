@@ -7,6 +7,7 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createRequestKeys } from "../client/request-keys.ts";
+import { systemRuntime } from "../client/runtime.ts";
 import type { Transaction } from "../proposals/ports.ts";
 import { openRedisStore, type RedisStore } from "../proposals/store/redis.ts";
 import { askRedis } from "../proposals/store/redis-probe.ts";
@@ -72,7 +73,7 @@ try {
   });
   await fill(store, url, "keys", keys, (tx, i) => tx.put(put(i, 1, value)));
   await fill(store, url, "deleted keys", keys, (tx, i) => tx.put(put(keys + i, 2, null)));
-  const requests = createRequestKeys();
+  const requests = createRequestKeys(systemRuntime);
   requests.hear({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
   const outcome = { kind: "results", results: [{ kind: "written", version: 1 }] } as const;
   await fill(store, url, "answers to writes of the client library", answersKept, (tx, i) => {

@@ -10,6 +10,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { systemRuntime } from "../client/runtime.ts";
 import { createThrottle, type Sent, type Throttle } from "../client/throttle.ts";
 import { readOptions } from "../scripts/options.mjs";
 import { byTheClock, runLoad } from "./load.ts";
@@ -178,7 +179,7 @@ try {
   });
   const peak = all.perSecond;
   console.log(`peak: ${peak} proposals/s in ${options.callers} closed loops`);
-  const servers = cluster.apis.map((api) => ({ api, throttle: createThrottle() }));
+  const servers = cluster.apis.map((api) => ({ api, throttle: createThrottle(systemRuntime.nowMs) }));
   const free = await Promise.all(
     Array.from({ length: connectionsMax }, async (_, i) => {
       const { api, throttle } = servers[i % servers.length] as (typeof servers)[number];

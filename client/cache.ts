@@ -4,13 +4,12 @@
  */
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
-import { stopwatch } from "./elapsed.ts";
 import { NothingHappened } from "./errors.ts";
 import { createLists } from "./lists.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { call, type Transport } from "./transport.ts";
 import type { KeyAnswer, WatchEvent } from "./types.ts";
-import { after, onAbort, sleep } from "./waiting.ts";
+import { onAbort } from "./waiting.ts";
 import { watch } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
@@ -41,6 +40,7 @@ const pauseMs = { first: 200, cap: 5_000 };
 const pageEntries = 1_000;
 
 export function createCaches(transport: Transport) {
+  const { runtime } = transport;
   /**
    * Copies all keys with this prefix, and follows their changes until the client is closed, `end` is called or the signal is aborted. Resolves
    * when the copy has every write that was answered before the call.
@@ -57,7 +57,7 @@ export function createCaches(transport: Transport) {
     const forgets = signals.map((each) => onAbort(each, end));
     const copy = createCopy(options.change);
     const whole = new Promise<void>((resolve, reject) => {
-      const cancel = after(timeoutMs, () => reject(late(timeoutMs)));
+      const cancel = runtime.after(timeoutMs, () => reject(late(timeoutMs)));
       const finish = (error?: unknown) => {
         cancel();
         if (error === undefined) resolve();
@@ -131,6 +131,7 @@ type Keeping = {
 type Place = { readonly url: string; readonly id: string };
 
 async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
+  const { runtime } = transport;
   const { over, copy, finish } = keeping;
   let place: Place | null = null;
   const moved = (to: Place) => {
@@ -149,7 +150,7 @@ async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
     forget();
     if (copy.ageMs() < patienceMs.silent * 2) failures = 0;
     transport.endpoints.report(url, "localOnly");
-    await sleep(Math.min(pauseMs.cap, pauseMs.first * 2 ** failures), [over]);
+    await runtime.sleep(Math.min(pauseMs.cap, pauseMs.first * 2 ** failures), [over]);
   }
 }
 
@@ -162,13 +163,14 @@ type Visit = Keeping & {
 
 /** Follows one datacenter until it falls silent. */
 async function copyFrom(transport: Transport, { prefix, copy, finish, url, place, moved, visit }: Visit): Promise<void> {
+  const { runtime } = transport;
   const there = { ...transport, endpoints: { ...transport.endpoints, order: () => [url] } };
   const { list } = createLists((what) => call(there, what));
   const hasOthers = transport.throttles.size > 1;
   let cancel = () => {};
   const expectMore = () => {
     cancel();
-    if (hasOthers) cancel = after(patienceMs.silent, () => visit.abort());
+    if (hasOthers) cancel = runtime.after(patienceMs.silent, () => visit.abort());
   };
   const isBack = place?.url === url;
   const begin = { ...(isBack ? { after: place.id } : { gapFirst: true }), ...(hasOthers ? { timeoutMs: patienceMs.first } : {}) };
@@ -183,7 +185,7 @@ async function copyFrom(transport: Transport, { prefix, copy, finish, url, place
       } else if (event.event === "gap") keys = null;
       else {
         expectMore();
-        const [since, toldMs] = [stopwatch(), event.data.ageMs];
+        const [since, toldMs] = [runtime.stopwatch(), event.data.ageMs];
         if (keys === null) {
           keys = new Map();
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {
@@ -191,7 +193,7 @@ async function copyFrom(transport: Transport, { prefix, copy, finish, url, place
             for (const entry of page.entries) keys.set(nameOf(entry.key), entry);
             cursor = page.cursor;
           }
-          sinceListed = stopwatch();
+          sinceListed = runtime.stopwatch();
         } else if (keys === copy.keys() || toldMs <= sinceListed()) {
           copy.renew(keys, () => since() + toldMs);
           finish();

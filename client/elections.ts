@@ -1,12 +1,14 @@
 /** Keys that have one holder at a time, which gives them back or dies: locks and elections. */
+
 import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, type CommandOptions, callNames, callOptionsOf, type LeaseOption } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
 import type { Found, Look } from "./keys.ts";
 import type { Lease, LeaseOptions } from "./leases.ts";
 import { checkOptions, type Names } from "./options.ts";
+import type { Runtime } from "./runtime.ts";
 import type { Expect, ProposalAnswer, WatchEvent } from "./types.ts";
-import { after, onAbort, sleep } from "./waiting.ts";
+import { onAbort } from "./waiting.ts";
 import type { WatchOptions } from "./watch.ts";
 
 type Operations = {
@@ -32,7 +34,7 @@ const electNames: Names<ElectOptions> = { ...callNames, ttlMs: true, waitMs: tru
 /** Waiters hear at the same moment that the key is free. */
 const spreadMs = 100;
 
-export function createElections({ lease, look, checkAndSet, watch }: Operations) {
+export function createElections({ lease, look, checkAndSet, watch }: Operations, runtime: Runtime) {
   /** The present value of the key, and then each new one. A linearizable read has all that the stream had until then, and may have more. */
   async function* follow(key: Bytes | WireBytes, signal: AbortSignal | undefined): AsyncGenerator<WireBytes | null> {
     let version = -1;
@@ -46,10 +48,10 @@ export function createElections({ lease, look, checkAndSet, watch }: Operations)
 
   async function untilFree(key: Bytes | WireBytes, ms: number, signal: AbortSignal | undefined): Promise<void> {
     const over = new AbortController();
-    const forgets = [after(ms, () => over.abort()), ...(signal === undefined ? [] : [onAbort(signal, () => over.abort())])];
+    const forgets = [runtime.after(ms, () => over.abort()), ...(signal === undefined ? [] : [onAbort(signal, () => over.abort())])];
     try {
       for await (const value of follow(key, over.signal)) if (value === null) break;
-      await sleep(Math.random() * spreadMs, [over.signal]);
+      await runtime.sleep(runtime.random() * spreadMs, [over.signal]);
     } catch (error) {
       if (!over.signal.aborted) throw error;
     } finally {
@@ -61,7 +63,7 @@ export function createElections({ lease, look, checkAndSet, watch }: Operations)
     const [key, value] = [wireOf(name, "a key"), wireOf(given, "a value")];
     const { waitMs = Number.POSITIVE_INFINITY, ttlMs } = options;
     const call = callOptionsOf(options);
-    const deadlineMs = performance.now() + waitMs;
+    const deadlineMs = runtime.nowMs() + waitMs;
     let own = await lease({ ...call, ttlMs });
     try {
       for (;;) {
@@ -70,8 +72,8 @@ export function createElections({ lease, look, checkAndSet, watch }: Operations)
         if (result?.ok === true && !signal.aborted) return { signal, isSure, end, token: tokenBase + Number(result.version) };
         const isOthers = result?.ok === false && result.error === "expectedValueDoesNotMatch";
         if (isOthers) {
-          if (performance.now() >= deadlineMs) throw isHeld(key, result.current);
-          await untilFree(key, deadlineMs - performance.now(), call.signal);
+          if (runtime.nowMs() >= deadlineMs) throw isHeld(key, result.current);
+          await untilFree(key, deadlineMs - runtime.nowMs(), call.signal);
         }
         if (isOthers && !signal.aborted) continue;
         // This lease ended during the wait, or before the write was answered.

@@ -1,7 +1,6 @@
 /** Chooses the endpoint to ask next: the first one while it is healthy, and otherwise the nearest healthy one. */
 import type { OwnCluster } from "./cluster-id.ts";
-import { type Agent, exchange } from "./http.ts";
-import { sleep } from "./waiting.ts";
+import { exchange, type Ports } from "./http.ts";
 
 /** `localOnly`: the endpoint takes no proposals, but may answer reads from its own store. */
 export type Health = "ready" | "localOnly" | "away";
@@ -24,7 +23,8 @@ const probeMs = { timeout: 3_000, first: 500, cap: 10_000 };
 const measuredMs = 60_000;
 
 /** @param urls the preferred one first */
-export function createEndpoints(urls: readonly string[], agent: Agent, cluster: OwnCluster): Endpoints {
+export function createEndpoints(urls: readonly string[], ports: Ports, cluster: OwnCluster): Endpoints {
+  const { runtime } = ports;
   const roundTripMs = new Map<string, number>();
   const healths = new Map<string, Health>(urls.map((url) => [url, "ready"]));
   /**
@@ -37,11 +37,11 @@ export function createEndpoints(urls: readonly string[], agent: Agent, cluster: 
 
   /** Also remembers the round trip time. */
   async function probe(url: string): Promise<Health> {
-    const startMs = performance.now();
+    const startMs = runtime.nowMs();
     try {
       const sent = { method: "GET", url: `${url.replace(/\/+$/, "")}/readyz`, headers: cluster.headers() } as const;
-      const { status, headers } = await exchange(agent, { ...sent, timeoutMs: probeMs.timeout, graceMs: 0, signal: closing.signal });
-      roundTripMs.set(url, performance.now() - startMs);
+      const { status, headers } = await exchange(ports, { ...sent, timeoutMs: probeMs.timeout, graceMs: 0, signal: closing.signal });
+      roundTripMs.set(url, runtime.nowMs() - startMs);
       if (cluster.isOther(headers)) return "away";
       // A gateway that does not let clients read /readyz answers 401 or 404. It serves, and more cannot be known.
       return status < 500 ? "ready" : "localOnly";
@@ -51,8 +51,8 @@ export function createEndpoints(urls: readonly string[], agent: Agent, cluster: 
   }
   /** Measures the distances, if there is more than one endpoint besides the first. */
   function measure(): void {
-    if (urls.length < 3 || performance.now() - measuredAtMs < measuredMs) return;
-    measuredAtMs = performance.now();
+    if (urls.length < 3 || runtime.nowMs() - measuredAtMs < measuredMs) return;
+    measuredAtMs = runtime.nowMs();
     // The second probe uses the open connection, so it measures only the round trip.
     for (const url of urls) void probe(url).then((health) => (health === "away" ? health : probe(url)));
   }
@@ -60,7 +60,7 @@ export function createEndpoints(urls: readonly string[], agent: Agent, cluster: 
     while (healths.get(url) !== "ready") {
       const waitMs = waitsMs.get(url) ?? probeMs.first;
       waitsMs.set(url, Math.min(probeMs.cap, waitMs * 2));
-      await sleep(waitMs * (0.5 + Math.random()), [closing.signal], "mayEnd");
+      await runtime.sleep(waitMs * (0.5 + runtime.random()), [closing.signal], "mayEnd");
       if (closing.signal.aborted) return;
       healths.set(url, await probe(url));
     }

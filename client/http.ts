@@ -1,5 +1,7 @@
 /** One HTTP request and its answer. An agent sends it: by undici in Node, and by `fetch` in browsers. */
+
 import { type Limits, pend, type WhyUnanswered } from "./pending.ts";
+import type { Runtime } from "./runtime.ts";
 
 export type Request = {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
@@ -42,12 +44,15 @@ export type Agent = {
   close(): Promise<void>;
 };
 
+/** All that the client needs from its environment. */
+export type Ports = { readonly agent: Agent; readonly runtime: Runtime };
+
 /** @throws Unanswered */
-export function exchange(agent: Agent, { timeoutMs, graceMs, signal, ...request }: Sent): Promise<Received> {
+export function exchange({ agent, runtime }: Ports, { timeoutMs, graceMs, signal, ...request }: Sent): Promise<Received> {
   const chunks: Uint8Array[] = [];
   let start: Omit<Received, "bytes"> = { status: 0, headers: {} };
   let abort = (_cause: Error): void => undefined;
-  const pending = pend<Received>({ timeoutMs, graceMs, signal }, (cause) => abort(cause));
+  const pending = pend<Received>(runtime, { timeoutMs, graceMs, signal }, (cause) => abort(cause));
   if (pending.isOver()) return pending.answer;
   abort = agent.dispatch(request, {
     isWanted: () => !pending.isOver(),

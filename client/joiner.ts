@@ -3,7 +3,7 @@
  * what callers ask for in one turn of the event loop leaves together at its end, and callers that were answered together ask together again.
  */
 
-import { type Agent, exchange, type Received } from "./http.ts";
+import { exchange, type Ports, type Received } from "./http.ts";
 import { type Asked, type Joined, sendJoined, textOf } from "./joined.ts";
 import { pend, Unanswered } from "./pending.ts";
 
@@ -24,10 +24,9 @@ const charsMax = 64 * 1024;
 /** After joined requests have failed together, all go alone for this long: a proxy may not let them through. */
 const aloneMs = 5_000;
 const largeMax = 1_000;
-/** Taken now, because a service's tests may stop the clock later. Browsers have no setImmediate. */
-const atEndOfTurn: (then: () => void) => unknown = typeof setImmediate === "function" ? setImmediate : (then) => void setTimeout(then, 0);
 
-export function createJoiner(agent: Agent, endpoint: string): Joiner {
+export function createJoiner(ports: Ports, endpoint: string): Joiner {
+  const { agent, runtime } = ports;
   const base = endpoint.replace(/\/+$/, "");
   const newGroup = (): Group => ({ joined: [], chars: 0, giveUp: () => undefined });
   /** Requests whose last answer was large. */
@@ -46,7 +45,7 @@ export function createJoiner(agent: Agent, endpoint: string): Joiner {
     const request = { method, url: `${base}${path}`, headers: { ...common, ...headers }, body };
     underWay++;
     try {
-      const answer = await exchange(agent, { ...request, timeoutMs, graceMs, signal });
+      const answer = await exchange(ports, { ...request, timeoutMs, graceMs, signal });
       joinsMax = Number(answer.headers[joinsHeader]) || 0;
       noteSize(asked, answer);
       return answer;
@@ -71,8 +70,8 @@ export function createJoiner(agent: Agent, endpoint: string): Joiner {
   function join(asked: Asked): Promise<Received | null> {
     const group = next;
     const { joined } = group;
-    const one = { asked, text: textOf(asked), pending: pend<Received | null>(asked, (cause) => group.giveUp(cause)) };
-    if (joined.push(one) === 1) atEndOfTurn(() => flush());
+    const one = { asked, text: textOf(asked), pending: pend<Received | null>(runtime, asked, (cause) => group.giveUp(cause)) };
+    if (joined.push(one) === 1) runtime.atEndOfTurn(() => flush());
     group.chars += one.text.length;
     if (joined.length >= joinsMax || group.chars > charsMax) flush();
     return one.pending.answer;
@@ -87,7 +86,7 @@ export function createJoiner(agent: Agent, endpoint: string): Joiner {
     underWay++;
     group.giveUp = sendJoined(agent, base, wanted, (areAnswered) => {
       underWay--;
-      if (!areAnswered) aloneUntilMs = performance.now() + aloneMs;
+      if (!areAnswered) aloneUntilMs = runtime.nowMs() + aloneMs;
     });
   }
 
@@ -96,7 +95,7 @@ export function createJoiner(agent: Agent, endpoint: string): Joiner {
     try {
       const answer = await join(asked);
       if (answer !== null) return answer;
-      return await askAlone({ ...asked, timeoutMs: Math.max(1, Math.round(asked.timeoutMs - (performance.now() - startMs))) });
+      return await askAlone({ ...asked, timeoutMs: Math.max(1, Math.round(asked.timeoutMs - (runtime.nowMs() - startMs))) });
     } finally {
       if (--joining === 0) whenNoneJoins();
     }
@@ -105,7 +104,7 @@ export function createJoiner(agent: Agent, endpoint: string): Joiner {
   return {
     ask(asked) {
       if (isClosed) return Promise.reject(new Unanswered("closed", false, new Error("the client is closed")));
-      const startMs = performance.now();
+      const startMs = runtime.nowMs();
       if (mayJoin(asked, startMs)) return askJoined(asked, startMs);
       // Requests leave in the order of the calls: a write must not overtake the one before it to the same key.
       if (next.joined.length > 0) flush(1);

@@ -1,11 +1,12 @@
 /** Leases that renew themselves. What their holder may believe, and for how long: spec/LEASES.md step 7. */
+
 import { percentEncode } from "./bytes.ts";
 import { type Ask, type CallOptions, callNames, callOptionsOf, jsonBody, keyed } from "./commands.ts";
-import { stopwatch } from "./elapsed.ts";
 import { NothingHappened } from "./errors.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { jsonWith } from "./outcome.ts";
-import { after, onAbort, sleep } from "./waiting.ts";
+import type { Runtime } from "./runtime.ts";
+import { onAbort } from "./waiting.ts";
 
 export type LeaseOptions = CallOptions & {
   /** How long the lease lasts without a renewal. Default: 15,000. */
@@ -32,7 +33,7 @@ const sureShare = 0.98;
 const signalShare = 0.88;
 
 /** @param closed aborted when the client is closed */
-export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: number) {
+export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: number, runtime: Runtime) {
   const grant = (ttlMs: number, options: CallOptions) =>
     ask<Granted>({
       ...keyed(options),
@@ -74,13 +75,13 @@ export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: nu
       checkOptions("lease", options, leaseNames, "lease({ ttlMs: 15000 })");
       const ttlMs = options.ttlMs ?? ttlDefaultMs;
       const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
-      const passedMs = stopwatch();
+      const passedMs = runtime.stopwatch();
       for (;;) {
-        const sinceGrantMs = stopwatch();
+        const sinceGrantMs = runtime.stopwatch();
         const granted = await grant(ttlMs, { timeoutMs: timeoutMs - passedMs(), signal });
         if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs);
         // The answer came late: the lease may have ended meanwhile.
-        const sinceRenewalMs = stopwatch();
+        const sinceRenewalMs = runtime.stopwatch();
         if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal })) return keep(granted, sinceRenewalMs);
       }
     },
@@ -104,19 +105,19 @@ export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: nu
       if (over.signal.aborted) return;
       if (passedMs() >= signalShare * ttlMs) doubt.abort();
       // Often, because a timer does not count the time in which the machine was suspended.
-      else after(Math.min(ttlMs / 20, signalShare * ttlMs - passedMs()), look, "mayEnd");
+      else runtime.after(Math.min(ttlMs / 20, signalShare * ttlMs - passedMs()), look, "mayEnd");
     };
     const renewOften = async () => {
       while (!over.signal.aborted) {
-        await sleep(ttlMs / 3 - passedMs(), [over.signal], "mayEnd");
-        const sentMs = stopwatch();
+        await runtime.sleep(ttlMs / 3 - passedMs(), [over.signal], "mayEnd");
+        const sentMs = runtime.stopwatch();
         // A lease that is no longer sure never becomes sure again: its holder was told to stop.
         if (over.signal.aborted || doubt.signal.aborted) return;
         try {
           if (!(await renew(id, { timeoutMs: ttlMs / 4, signal: over.signal }))) return stop();
           passedMs = sentMs;
         } catch {
-          await sleep(ttlMs / 50, [over.signal], "mayEnd");
+          await runtime.sleep(ttlMs / 50, [over.signal], "mayEnd");
         }
       }
     };

@@ -1,5 +1,6 @@
 /** An answer that is waited for until its time is over or its signal is aborted. */
-import { after, onAbort } from "./waiting.ts";
+import type { Runtime } from "./runtime.ts";
+import { onAbort } from "./waiting.ts";
 
 /**
  * Why there is no answer. `late`: the time is over. `aborted`: by the signal. `closed`: the client was closed. `unusable`: the address or a
@@ -37,8 +38,8 @@ export type Pending<T> = {
 };
 
 /** @param giveUp called when the time is over or the signal is aborted */
-export function pend<T>({ timeoutMs, graceMs, signal }: Limits, giveUp: (cause: Error) => void): Pending<T> {
-  const beganMs = performance.now();
+export function pend<T>(runtime: Runtime, { timeoutMs, graceMs, signal }: Limits, giveUp: (cause: Error) => void): Pending<T> {
+  const beganMs = runtime.nowMs();
   let isSent = false;
   let isOver = false;
   let resolve: (answer: T) => void = () => undefined;
@@ -62,7 +63,7 @@ export function pend<T>({ timeoutMs, graceMs, signal }: Limits, giveUp: (cause: 
   };
   const late = () => stop("late", new Error(`no answer in ${Math.round(timeoutMs)} ms`));
   const aborted = () => stop("aborted", new Error("the signal of this call was aborted", { cause: signal?.reason }));
-  let forgetTime = after(timeoutMs, late);
+  let forgetTime = runtime.after(timeoutMs, late);
   const forgetSignal = signal === undefined ? () => undefined : onAbort(signal, aborted);
   if (signal?.aborted === true) aborted();
   return {
@@ -72,7 +73,7 @@ export function pend<T>({ timeoutMs, graceMs, signal }: Limits, giveUp: (cause: 
       if (isSent || isOver) return;
       isSent = true;
       forgetTime();
-      forgetTime = after(timeoutMs - (performance.now() - beganMs) + graceMs, late);
+      forgetTime = runtime.after(timeoutMs - (runtime.nowMs() - beganMs) + graceMs, late);
     },
     resolve: (given) => void (end() && resolve(given)),
     fail,

@@ -1,9 +1,11 @@
 /** Reservations: exactly one caller gets a key. It is read first, because that is cheap, and written only if it is absent. */
+
 import { areSame, type Bytes, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type LeaseOption, notApplied, type WriteOptions, writeNames } from "./commands.ts";
 import { RequestError } from "./errors.ts";
 import type { Found, Look } from "./keys.ts";
 import { checkOptions } from "./options.ts";
+import type { Runtime } from "./runtime.ts";
 import type { Expect, ProposalAnswer } from "./types.ts";
 
 type Operations = {
@@ -18,6 +20,7 @@ export type Reservation = { readonly owner: WireBytes; readonly isMine: boolean 
 export function createReservations(
   { look, checkAndSet }: Operations,
   { timeoutDefaultMs, endpoints }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
+  runtime: Runtime,
 ) {
   /**
    * The owner's value, or null if the key is free. The answer may be a little old, and so miss a new owner or a key that was given back.
@@ -40,10 +43,10 @@ export function createReservations(
       checkOptions("reserve", options, { ...writeNames, lease: true });
       const offered = wireOf(value, "the value to reserve with");
       const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
-      const deadlineMs = performance.now() + timeoutMs;
+      const deadlineMs = runtime.nowMs() + timeoutMs;
       const holder = async () => {
         // Each endpoint is tried only once, because these reads must not take the time that the write needs.
-        const brief = () => ({ timeoutMs: deadlineMs - performance.now(), signal, triesMax: endpoints });
+        const brief = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal, triesMax: endpoints });
         // An optimistic read of a free key asks every datacenter, and waits for one that is down. The write needs only the nearest ones. So
         // a
         // local read comes first.
@@ -66,7 +69,7 @@ export function createReservations(
       if (found !== null && !found.isMine) return found;
       const { idempotencyKey, lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
-      const left = { idempotencyKey, lease, signal, timeoutMs: deadlineMs - performance.now() };
+      const left = { idempotencyKey, lease, signal, timeoutMs: deadlineMs - runtime.nowMs() };
       const [result] = (await checkAndSet(key, { expectOneOf }, offered, left)).results;
       if (result?.ok === true) return { owner: offered, isMine: true };
       if (result?.error === "expectedValueDoesNotMatch" && result.current !== null) return reservation(result.current, offered);

@@ -1,5 +1,5 @@
 /** Tells a dead connection from a stream in which nothing happens. */
-import { sleep } from "./waiting.ts";
+import type { Runtime } from "./runtime.ts";
 
 /** After this much silence, the server is asked on another connection. */
 const quietMs = 5_000;
@@ -21,6 +21,7 @@ export class FellSilent extends Error {
  * @throws FellSilent
  */
 export async function* untilSilent(
+  runtime: Runtime,
   stream: AsyncIterable<Uint8Array>,
   about: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
 ): AsyncGenerator<Uint8Array> {
@@ -32,7 +33,7 @@ export async function* untilSilent(
         .next()
         .then(resolve, reject)
         .finally(() => arrived.abort());
-      void silence(arrived.signal, about).then((error) => error !== null && reject(error));
+      void silence(runtime, arrived.signal, about).then((error) => error !== null && reject(error));
     });
     if (piece.done === true) return;
     yield piece.value;
@@ -41,17 +42,18 @@ export async function* untilSilent(
 
 /** Waits for silence. null: a piece of the stream arrived. */
 async function silence(
+  runtime: Runtime,
   arrived: AbortSignal,
   { isThere, heartbeatMs }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
 ): Promise<FellSilent | null> {
-  await sleep(quietMs, [arrived]);
+  await runtime.sleep(quietMs, [arrived]);
   if (arrived.aborted) return null;
   // Until now, the stream may only have had nothing to send.
-  const askedMs = performance.now();
+  const askedMs = runtime.nowMs();
   // This also gives time to data that arrived while this process was busy.
   const isUp = await isThere();
   if (arrived.aborted) return null;
   if (!isUp) return new FellSilent(askedMs);
-  if (!(heartbeatMs < quietMs)) await sleep(silentMs - quietMs, [arrived]);
-  return arrived.aborted ? null : new FellSilent(performance.now());
+  if (!(heartbeatMs < quietMs)) await runtime.sleep(silentMs - quietMs, [arrived]);
+  return arrived.aborted ? null : new FellSilent(runtime.nowMs());
 }

@@ -18,7 +18,7 @@ const UNDER_WAY_MIN = 8;
 /** A refused request counts as open for this long, which is the shortest Retry-After of a server. */
 const REFUSED_KEEPS_MS = 1_000;
 
-export function createThrottle(nowMs: () => number = () => performance.now()): Throttle {
+export function createThrottle(nowMs: () => number): Throttle {
   let underWay = 0;
   let bound = Number.POSITIVE_INFINITY;
   let boundAtMs = 0;

@@ -2,7 +2,7 @@
 import { type OwnCluster, otherCluster, otherClusterCode } from "./cluster-id.ts";
 import type { Endpoints, Health } from "./endpoints.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "./errors.ts";
-import type { Agent } from "./http.ts";
+import type { Ports } from "./http.ts";
 import type { Joiner } from "./joiner.ts";
 import { type Call, isNotEpoxy, isOfProxy, isPathUnknown, mostInformative, type Outcome, outcomeOf, unansweredError } from "./outcome.ts";
 import { Unanswered } from "./pending.ts";
@@ -10,7 +10,7 @@ import type { RequestKeys } from "./request-keys.ts";
 import type { Throttle } from "./throttle.ts";
 import { createTurns, type Turn } from "./turns.ts";
 
-export type Transport = {
+export type Transport = Ports & {
   readonly endpoints: Endpoints;
   /** By endpoint. */
   readonly throttles: ReadonlyMap<string, Throttle>;
@@ -18,7 +18,6 @@ export type Transport = {
   readonly timeoutMs: number;
   /** Infinity if only the time limits a call. */
   readonly triesMax: number;
-  readonly agent: Agent;
   /** By endpoint. */
   readonly joiners: ReadonlyMap<string, Joiner>;
   readonly cluster: OwnCluster;
@@ -47,7 +46,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const triesMax = Math.min(transport.triesMax, what.triesMax ?? Number.POSITIVE_INFINITY);
   if (!Number.isFinite(timeoutMs)) throw unsent("badRequest", `timeoutMs must be a number of milliseconds, not ${timeoutMs}`);
   const order = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
-  const turns = createTurns({ order, timeoutMs, isOnce: what.effect === "once", signal, closed });
+  const turns = createTurns(transport.runtime, { order, timeoutMs, isOnce: what.effect === "once", signal, closed });
   let key = what.key ?? (what.effect === "keyed" ? requestKeys.make() : null);
   let isKeyOld = false;
   const reasons = new Map<string, RequestError>();
@@ -124,14 +123,14 @@ async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, turn: T
 
 async function attempt<T>(transport: Transport, what: Call<T>, turn: Try): Promise<Outcome<T>> {
   const { older } = what;
-  const { unknownPaths } = transport;
+  const { unknownPaths, runtime } = transport;
   if (older === undefined) return send(transport, what, turn);
   const place = `${turn.url} ${what.path}`;
-  const startMs = performance.now();
+  const startMs = runtime.nowMs();
   if (startMs < (unknownPaths.get(place) ?? 0)) return send(transport, older(), turn);
   const outcome = await send(transport, what, turn);
   if (!isPathUnknown(outcome)) return outcome;
-  const timeoutMs = Math.max(1, Math.round(turn.timeoutMs - (performance.now() - startMs)));
+  const timeoutMs = Math.max(1, Math.round(turn.timeoutMs - (runtime.nowMs() - startMs)));
   const second = await send(transport, older(), { ...turn, timeoutMs });
   if (!isPathUnknown(second)) unknownPaths.set(place, startMs + unknownPathMs);
   return second;

@@ -1,5 +1,5 @@
 /** Decides which endpoint one call tries next: every endpoint once in each round, with a pause between rounds. */
-import { sleep } from "./waiting.ts";
+import type { Runtime } from "./runtime.ts";
 
 export type Turn = { readonly url: string; readonly timeoutMs: number };
 export type Turns = {
@@ -26,8 +26,8 @@ const shareMsMin = 3_000;
  */
 const lastPart = { share: 0.1, msMax: 1_000 };
 
-export function createTurns({ order, timeoutMs, isOnce, signal, closed }: TurnsInput): Turns {
-  const deadlineMs = performance.now() + timeoutMs;
+export function createTurns(runtime: Runtime, { order, timeoutMs, isOnce, signal, closed }: TurnsInput): Turns {
+  const deadlineMs = runtime.nowMs() + timeoutMs;
   const lastRoundMs = deadlineMs - Math.min(lastPart.msMax, lastPart.share * timeoutMs);
   const sparedUntilMs = new Map<string, number>();
   let round: string[] = [];
@@ -36,13 +36,13 @@ export function createTurns({ order, timeoutMs, isOnce, signal, closed }: TurnsI
   async function nextRound(): Promise<string[]> {
     const urls = order();
     if (rounds++ === 0) return [...urls];
-    const leftMs = lastRoundMs - performance.now();
+    const leftMs = lastRoundMs - runtime.nowMs();
     if (leftMs <= 0) return [];
-    const isDue = (url: string) => (sparedUntilMs.get(url) ?? 0) <= performance.now();
-    const askedMs = Math.min(...urls.map((url) => sparedUntilMs.get(url) ?? 0)) - performance.now();
+    const isDue = (url: string) => (sparedUntilMs.get(url) ?? 0) <= runtime.nowMs();
+    const askedMs = Math.min(...urls.map((url) => sparedUntilMs.get(url) ?? 0)) - runtime.nowMs();
     // Full jitter, so that callers that failed at the same time do not retry at the same time.
-    const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** (rounds - 2)) * Math.random();
-    await sleep(Math.min(leftMs, Math.max(0, askedMs) + spreadMs), [signal, closed]);
+    const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** (rounds - 2)) * runtime.random();
+    await runtime.sleep(Math.min(leftMs, Math.max(0, askedMs) + spreadMs), [signal, closed]);
     const due = order().filter(isDue);
     return due.length > 0 ? due : [...order()];
   }
@@ -50,11 +50,11 @@ export function createTurns({ order, timeoutMs, isOnce, signal, closed }: TurnsI
     async next() {
       if (round.length === 0) round = await nextRound();
       const url = round.shift();
-      const leftMs = deadlineMs - performance.now();
+      const leftMs = deadlineMs - runtime.nowMs();
       if (url === undefined || leftMs <= 0 || signal?.aborted === true) return null;
       const shareMs = isOnce ? leftMs : Math.max(shareMsMin, leftMs / (round.length + 1));
       return { url, timeoutMs: Math.max(1, Math.round(Math.min(leftMs, shareMs))) };
     },
-    postpone: (url, ms) => void sparedUntilMs.set(url, performance.now() + ms),
+    postpone: (url, ms) => void sparedUntilMs.set(url, runtime.nowMs() + ms),
   };
 }

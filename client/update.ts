@@ -1,9 +1,11 @@
 /** Reads a key, computes its new value, and writes that if no other caller changed the key in the meantime. If one did, it tries again. */
+
 import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type WriteOptions } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
 import type { Condition, Found, Look } from "./keys.ts";
 import { checkOptions } from "./options.ts";
+import type { Runtime } from "./runtime.ts";
 import type { KeyAnswer, WriteAnswer } from "./types.ts";
 
 type Operations = {
@@ -25,7 +27,7 @@ export type UpdateAnswer<Next> = Omit<KeyAnswer, "value"> & { readonly value: Wi
 
 const triesDefault = 1_000;
 
-export function createUpdate({ look, put, delete: remove }: Operations, timeoutDefaultMs: number) {
+export function createUpdate({ look, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
   /**
    * Replaces the value of a key with one that `change` computes from it. No other caller can change the key in between. `change` runs
    * again for each try, so it must have no other effect. Returns the key with its new value.
@@ -40,8 +42,8 @@ export function createUpdate({ look, put, delete: remove }: Operations, timeoutD
     checkOptions("update", options, { ...callNames, triesMax: true });
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const triesMax = options.triesMax ?? triesDefault;
-    const deadlineMs = performance.now() + timeoutMs;
-    const left = () => ({ timeoutMs: deadlineMs - performance.now(), signal });
+    const deadlineMs = runtime.nowMs() + timeoutMs;
+    const left = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal });
     let { value, version }: Pick<Found, "value" | "version"> = await look(key, { timeoutMs, signal });
     for (let tried = 1; ; tried++) {
       const given = await change(value);

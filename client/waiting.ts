@@ -21,25 +21,28 @@ export function onAbort(signal: AbortSignal, then: () => void): () => void {
   return () => void waiting.delete(then);
 }
 
-/** @param process `mayEnd`: the timer does not keep a Node process alive */
-export function after(ms: number, then: () => void, process: "lives" | "mayEnd" = "lives"): () => void {
+/** `mayEnd`: the timer does not keep a Node process alive. */
+type KeepAlive = "lives" | "mayEnd";
+/** Starts a timer, and returns the function that cancels it. */
+export type After = (ms: number, then: () => void, process?: KeepAlive) => () => void;
+/** Resolves after the time, or as soon as a signal is aborted. Never rejects. */
+export type Sleep = (ms: number, signals?: readonly (AbortSignal | undefined)[], process?: KeepAlive) => Promise<void>;
+
+export const after: After = (ms, then, process = "lives") => {
   const timer = setTimeout(then, Math.min(ms, timerMsMax));
   if (process === "mayEnd") timer.unref?.();
   return () => clearTimeout(timer);
-}
+};
 
-/** Never rejects. */
-export function sleep(
-  ms: number,
-  signals: readonly (AbortSignal | undefined)[] = [],
-  process: "lives" | "mayEnd" = "lives",
-): Promise<void> {
-  if (signals.some((signal) => signal?.aborted)) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = () => {
-      for (const forget of forgets) forget();
-      resolve();
-    };
-    const forgets = [after(ms, end, process), ...signals.flatMap((signal) => (signal === undefined ? [] : [onAbort(signal, end)]))];
-  });
+export function sleepBy(start: After): Sleep {
+  return (ms, signals = [], process = "lives") => {
+    if (signals.some((signal) => signal?.aborted)) return Promise.resolve();
+    return new Promise((resolve) => {
+      const end = () => {
+        for (const forget of forgets) forget();
+        resolve();
+      };
+      const forgets = [start(ms, end, process), ...signals.flatMap((signal) => (signal === undefined ? [] : [onAbort(signal, end)]))];
+    });
+  };
 }

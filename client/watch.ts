@@ -1,15 +1,16 @@
 /** One watch over many connections: after a connection breaks, the next one continues after the last event. */
+
 import { type Bytes, queryOf, toBytes, type WireBytes } from "./bytes.ts";
 import { otherCluster, otherClusterCode } from "./cluster-id.ts";
-import { stopwatch } from "./elapsed.ts";
 import { NothingHappened } from "./errors.ts";
 import { parseEvents, type StreamEvent } from "./events.ts";
 import type { Names } from "./options.ts";
 import { foreign, isNotEpoxy, refusal } from "./outcome.ts";
+import type { Runtime } from "./runtime.ts";
 import { FellSilent, untilSilent } from "./silence.ts";
 import type { Transport } from "./transport.ts";
 import type { ProgressEvent, WatchEvent } from "./types.ts";
-import { onAbort, sleep } from "./waiting.ts";
+import { onAbort } from "./waiting.ts";
 
 export type WatchOptions = {
   readonly prefix?: Bytes | WireBytes | undefined;
@@ -77,21 +78,21 @@ async function* watchAll(transport: Transport, options: WatchOptions): AsyncGene
 }
 
 async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<WatchEvent | ProgressEvent> {
-  const { endpoints, triesMax } = transport;
+  const { endpoints, triesMax, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
   const { after, gapFirst } = options;
-  const beganMs = performance.now();
+  const beganMs = runtime.nowMs();
   let position = after ?? (gapFirst === true ? unknownPosition : undefined);
   let heard = null as { readonly url: string; readonly atMs: number } | null;
   for (let failures = 1; !signal.aborted; failures++) {
-    const silentMs: number = performance.now() - (heard?.atMs ?? 0);
+    const silentMs: number = runtime.nowMs() - (heard?.atMs ?? 0);
     const patientMs = heard === null ? 0 : patienceMs.same - silentMs;
     const url: string = heard !== null && patientMs > 0 ? heard.url : (endpoints.order()[0] as string);
-    const leftMs = heard === null && options.timeoutMs != null ? Math.max(1, beganMs + timeoutMs - performance.now()) : headersMs.most;
+    const leftMs = heard === null && options.timeoutMs != null ? Math.max(1, beganMs + timeoutMs - runtime.nowMs()) : headersMs.most;
     const waitMs = patientMs > 0 ? Math.max(headersMs.least, patientMs) : Math.min(headersMs.most, leftMs);
     let wasOpen = false;
     // The server was up until now, even if its last event came long ago.
-    let heardMs = () => performance.now();
+    let heardMs = () => runtime.nowMs();
     try {
       for await (const event of open(transport, url, { options, after: position, waitMs, signal })) {
         // Many events may arrive in one piece.
@@ -113,12 +114,12 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
       if (!wasOpen) {
         if (heard?.url !== url || silentMs >= patienceMs.same)
           endpoints.report(url, failure.status === null || mayBeElsewhere ? "away" : "localOnly");
-        const isInVain = failures >= triesMax || performance.now() - beganMs >= timeoutMs;
+        const isInVain = failures >= triesMax || runtime.nowMs() - beganMs >= timeoutMs;
         if (heard === null ? isInVain : silentMs > patienceMs.all) throw failure;
       }
     }
     if (wasOpen) heard = { url, atMs: heardMs() };
-    await pause(failures, signal);
+    await pause(runtime, failures, signal);
   }
 }
 
@@ -143,7 +144,7 @@ async function* open(
   if (transport.token !== null) headers["authorization"] = `Bearer ${transport.token}`;
   const leaving = new AbortController();
   const forget = onAbort(signal, () => leaving.abort());
-  const delayOf = createDelays();
+  const delayOf = createDelays(transport.runtime);
   try {
     const at = `${url.replace(/\/+$/, "")}/v1/watch?${queryOf({ prefix, key, previous: isAsked("previous"), progress: isAsked("progress"), after })}`;
     const { body, ...said } = await transport.agent.openStream({ url: at, headers, headersMs: waitMs, signal: leaving.signal });
@@ -159,7 +160,7 @@ async function* open(
       if (health === "away") transport.endpoints.report(url, health);
       return health !== "away";
     };
-    const events = parseEvents(untilSilent(body, { isThere, heartbeatMs: Number(said.headers["epoxy-heartbeat-ms"]) }));
+    const events = parseEvents(untilSilent(transport.runtime, body, { isThere, heartbeatMs: Number(said.headers["epoxy-heartbeat-ms"]) }));
     for await (const event of events as AsyncGenerator<StreamEvent | SentProgress>) {
       if (event.event !== "progress") {
         yield event;
@@ -181,8 +182,8 @@ async function* open(
  * An event lies unread while this process or its machine stands still, and then looks new. So its age counts from before the request for the
  * stream, and not from when it is read.
  */
-function createDelays(): (openMs: number) => number {
-  const sinceAsked = stopwatch();
+function createDelays(runtime: Runtime): (openMs: number) => number {
+  const sinceAsked = runtime.stopwatch();
   let lastMs = 0;
   let usualMs = 0;
   return (openMs) => {
@@ -214,7 +215,7 @@ function asFailure(error: unknown, endpoint: string): NothingHappened {
   );
 }
 
-async function pause(failures: number, signal: AbortSignal): Promise<void> {
-  const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + Math.random() / 2);
-  await sleep(spreadMs, [signal]);
+async function pause(runtime: Runtime, failures: number, signal: AbortSignal): Promise<void> {
+  const spreadMs = Math.min(backoffMs.cap, backoffMs.first * 2 ** failures) * (0.5 + runtime.random() / 2);
+  await runtime.sleep(spreadMs, [signal]);
 }

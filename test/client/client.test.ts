@@ -9,6 +9,7 @@ import { type Client, createClient } from "../../client/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../client/errors.ts";
 import { parseEvents } from "../../client/events.ts";
 import { createReservations } from "../../client/reservations.ts";
+import { systemRuntime } from "../../client/runtime.ts";
 import { freeUrl, type Reply, type Seen, startStub } from "../cli/api-stub.ts";
 
 /** To any write, and to a question for the cluster. */
@@ -369,7 +370,7 @@ test("the read and the write of a reservation share its time", async () => {
     given.push(timeoutMs);
     return { instance: "1.7", path: "fast" as const, results: [{ ok: true as const, version: 1 }] };
   };
-  const { reserve } = createReservations({ look, checkAndSet }, { timeoutDefaultMs: 10_000, endpoints: 1 });
+  const { reserve } = createReservations({ look, checkAndSet }, { timeoutDefaultMs: 10_000, endpoints: 1 }, systemRuntime);
   await reserve("k", "tokyo");
   await reserve("k", "tokyo", { timeoutMs: 2_000 });
   const [readMs = 0, writeMs = 0, secondReadMs = 0, secondWriteMs = 0] = given;

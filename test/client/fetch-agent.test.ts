@@ -7,6 +7,7 @@ import { type TestContext, test } from "node:test";
 import { parseEvents } from "../../client/events.ts";
 import { createAgent } from "../../client/fetch-agent.ts";
 import { exchange } from "../../client/http.ts";
+import { systemRuntime } from "../../client/runtime.ts";
 
 async function serve(t: TestContext, answer: RequestListener): Promise<string> {
   const server = createServer(answer).listen(0, "127.0.0.1");
@@ -29,13 +30,19 @@ test("a request has its method, headers and bytes, and so has its answer", async
   });
   const agent = createAgent();
   const body = new Uint8Array([0, 255]);
-  const { status, headers, bytes } = await exchange(agent, { method: "PUT", url, headers: { "x-a": "b" }, body, ...limits });
+  const { status, headers, bytes } = await exchange(
+    { agent, runtime: systemRuntime },
+    { method: "PUT", url, headers: { "x-a": "b" }, body, ...limits },
+  );
   assert.deepEqual([status, headers["epoxy-joins"], [...bytes]], [412, "64", [...Buffer.from("PUT b "), 0, 255]]);
 });
 
 test("a redirect is an answer, and is not followed", async (t) => {
   const url = await serve(t, (_request, response) => response.writeHead(302, { location: "/elsewhere" }).end());
-  assert.equal((await exchange(createAgent(), { method: "GET", url, headers: {}, ...limits })).status, 302);
+  assert.equal(
+    (await exchange({ agent: createAgent(), runtime: systemRuntime }, { method: "GET", url, headers: {}, ...limits })).status,
+    302,
+  );
 });
 
 test("why there is no answer, and whether the request may have arrived", async (t) => {
@@ -44,7 +51,7 @@ test("why there is no answer, and whether the request may have arrived", async (
   });
   const agent = createAgent();
   const ask = (path: string, given: object = {}) =>
-    exchange(agent, { method: "GET", url: `${url}${path}`, headers: {}, ...limits, ...given });
+    exchange({ agent, runtime: systemRuntime }, { method: "GET", url: `${url}${path}`, headers: {}, ...limits, ...given });
   await assert.rejects(ask("/cut"), { why: "lost", isSent: true });
   await assert.rejects(ask("/silent", { timeoutMs: 50 }), { why: "late", isSent: true });
   await assert.rejects(ask("/silent", { signal: AbortSignal.timeout(50) }), { why: "aborted", isSent: true });
@@ -58,7 +65,7 @@ test("why there is no answer, and whether the request may have arrived", async (
 test("closing waits for an answer that is under way", async (t) => {
   const url = await serve(t, (_request, response) => void setTimeout(() => response.end("late"), 100));
   const agent = createAgent();
-  const answer = exchange(agent, { method: "GET", url, headers: {}, ...limits });
+  const answer = exchange({ agent, runtime: systemRuntime }, { method: "GET", url, headers: {}, ...limits });
   let isAnswered = false;
   void answer.then(() => {
     isAnswered = true;

@@ -5,6 +5,7 @@ import net, { type AddressInfo, type NetConnectOpts } from "node:net";
 import { test } from "node:test";
 import { createClient, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
 import { retryAfterMs } from "../../client/retry-after.ts";
+import { systemRuntime } from "../../client/runtime.ts";
 import { createTurns } from "../../client/turns.ts";
 import { createOthers } from "../../server/console/others.ts";
 import { freeUrl, type Reply, startStub } from "../cli/api-stub.ts";
@@ -111,7 +112,7 @@ test("who asks to be left alone is, as far as the time of the call allows", asyn
     await null;
   };
   const { signal: closed } = new AbortController();
-  const turns = createTurns({ order: () => ["a", "b"], timeoutMs: 10_000, isOnce: false, signal: undefined, closed });
+  const turns = createTurns(systemRuntime, { order: () => ["a", "b"], timeoutMs: 10_000, isOnce: false, signal: undefined, closed });
   assert.equal((await turns.next())?.url, "a");
   turns.postpone("a", 4_000);
   assert.equal((await turns.next())?.url, "b");

@@ -1,6 +1,7 @@
 /** A stream that is quiet: calm where its server is there, dead where it is not, or where it promised to say something. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { systemRuntime } from "../../client/runtime.ts";
 import { FellSilent, untilSilent } from "../../client/silence.ts";
 
 type Server = { isThere: boolean; heartbeatMs: number };
@@ -11,7 +12,7 @@ async function patience(t: TestContext, { isThere, heartbeatMs }: Server): Promi
   t.after(() => t.mock.timers.reset());
   const never = { [Symbol.asyncIterator]: () => ({ next: () => new Promise<IteratorResult<Uint8Array>>(() => undefined) }) };
   let ended: unknown = null;
-  const reading = untilSilent(never, { isThere: async () => isThere, heartbeatMs });
+  const reading = untilSilent(systemRuntime, never, { isThere: async () => isThere, heartbeatMs });
   void reading.next().catch((error) => (ended = error));
   for (let ms = 0; ms < 60_000; ms += 500) {
     for (let turn = 0; turn < 20; turn++) await null;
@@ -40,6 +41,7 @@ test("pieces pass as they come, and the end ends it", async () => {
     yield new Uint8Array([2]);
   };
   const passed: number[] = [];
-  for await (const [byte] of untilSilent(pieces(), { isThere: async () => false, heartbeatMs: 3_000 })) passed.push(byte ?? 0);
+  for await (const [byte] of untilSilent(systemRuntime, pieces(), { isThere: async () => false, heartbeatMs: 3_000 }))
+    passed.push(byte ?? 0);
   assert.deepEqual(passed, [1, 2]);
 });

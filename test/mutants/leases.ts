@@ -63,7 +63,7 @@ export const leases: readonly Mutant[] = [
     "the holder counts from the answer, not from when it sent the request",
     "client/leases.ts",
     "passedMs = sentMs;",
-    "passedMs = stopwatch();",
+    "passedMs = runtime.stopwatch();",
     "client/leases: a lease counts from when its request was sent",
   ),
 ];

@@ -4,6 +4,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { test } from "node:test";
 import { Redis } from "ioredis";
 import { createRequestKeys } from "../../client/request-keys.ts";
+import { systemRuntime } from "../../client/runtime.ts";
 import { openRedisStore } from "../../proposals/store/redis.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
@@ -42,7 +43,7 @@ test("100 writes a second of the client library leave less than 300 MB", async (
     return ((await usedBytes()) - before) / ROWS;
   };
 
-  const keys = createRequestKeys();
+  const keys = createRequestKeys(systemRuntime);
   keys.hear({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
   const [named, plain] = [await bytesOf(keys.make), await bytesOf(randomUUID)];
   t.diagnostic(`${Math.round(named)} bytes for a key that names its hour, ${Math.round(plain)} for a plain one`);
