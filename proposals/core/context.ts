@@ -179,6 +179,8 @@ export function clusterFormat(ctx: Context): number {
 export function assertFormat(ctx: Context, format: number, what: string): void {
   const own = clusterFormat(ctx);
   if (own >= format) return;
+  // A replica that is joining or copying takes part in no epoch, so it does not know the format.
+  if (isCopying(identity(ctx))) throw new EpoxyError("notReady", "this replica is learning: it has not copied all data yet");
   throw new EpoxyError(
     "notReady",
     `${what} need format ${format} of the cluster, which has format ${own}: run epoxy members upgrade; nothing was proposed`,

@@ -11,6 +11,13 @@ export type SeenLease = {
   readonly sinceMs: number;
 };
 
+export type EndedLease = {
+  /** When this process noticed the end, by `watchedMs`. */
+  readonly sinceMs: number;
+  /** Whether an `endLease` of this process has reported the end. Until then it is only a hint, and no key is deleted (step 11a). */
+  readonly isConfirmed: boolean;
+};
+
 export type LeaseWatch = {
   /** Whether this process ends leases. Others note nothing. */
   isRunning: boolean;
@@ -19,8 +26,8 @@ export type LeaseWatch = {
   /** The monotonic time when it was set to `watchedMs`; null while it stands still. */
   countedMs: number | null;
   readonly seen: Map<LeaseId, SeenLease>;
-  /** Leases that have ended and may have keys left, each with the time from which this process deletes them. */
-  readonly ended: Map<LeaseId, number>;
+  /** Leases that appear to have ended and may have keys left. */
+  readonly ended: Map<LeaseId, EndedLease>;
 };
 
 export const leaseWatchOf = perReplica(
@@ -40,6 +47,12 @@ export function watchedNow({ clock }: Context, watch: LeaseWatch): number {
   return watchedMs;
 }
 
+/** Stops timing a lease whose record is gone, and queues it for the deletion of its keys. */
+export function noteMissing(watch: LeaseWatch, id: LeaseId): void {
+  watch.seen.delete(id);
+  if (!watch.ended.has(id)) watch.ended.set(id, { sinceMs: watch.watchedMs, isConfirmed: false });
+}
+
 /** Takes over what an executed instance did to leases. Two executions may be noted in another order than they happened. */
 export function noteLeases(ctx: Context, change: Change): void {
   const watch = leaseWatchOf(ctx);
@@ -47,10 +60,8 @@ export function noteLeases(ctx: Context, change: Change): void {
   for (const write of change.writes) {
     if (write.kind !== "lease") continue;
     const id = write.id as LeaseId;
-    if (write.record === null) {
-      watch.seen.delete(id);
-      watch.ended.set(id, watch.watchedMs);
-    } else if (write.record.renewals > (watch.seen.get(id)?.renewals ?? -1))
+    if (write.record === null) noteMissing(watch, id);
+    else if (write.record.renewals > (watch.seen.get(id)?.renewals ?? -1))
       watch.seen.set(id, { ...write.record, sinceMs: watchedNow(ctx, watch) });
   }
 }

@@ -1,65 +1,107 @@
-/** Ends leases that nobody renews, and deletes the keys of those that have ended. spec/LEASES.md steps 8 to 12. */
+/** Ends leases that nobody renews, and deletes the keys of those that have ended. spec/LEASES.md steps 9 and 11. */
 import { limits } from "../../protocol/limits.ts";
-import type { Command, Key, LeaseId } from "../../protocol/types.ts";
+import type { Command, CommandResult, Key, LeaseId } from "../../protocol/types.ts";
 import { type Context, isCopying } from "../core/context.ts";
-import { leaseWatchOf, watchedNow } from "../core/lease-watch.ts";
-import { perReplica } from "../core/per-replica.ts";
-import { afterAttachments, attachmentPrefix, leaseOfAttachment } from "../core/state-names.ts";
+import { leaseWatchOf, noteMissing, watchedNow } from "../core/lease-watch.ts";
+import { attachmentPrefix } from "../core/state-names.ts";
 import { hasLeases } from "../write/lease-refusals.ts";
 import { propose } from "../write/propose.ts";
+import { lookAround, noteUnknown, resetOnRoleChange } from "./scan.ts";
 import { isWatching, turnMs } from "./watch-time.ts";
 
 type DeleteLeased = Extract<Command, { kind: "deleteLeased" }>;
+type EndLease = Extract<Command, { kind: "endLease" }>;
+
+/** No lease has this many renewals, so an `endLease` that expects them only reports whether the lease exists. */
+const PROBE_RENEWALS = Number.MAX_SAFE_INTEGER;
 
 export async function endLeases(ctx: Context): Promise<void> {
+  resetOnRoleChange(ctx);
   const { replica } = ctx.known;
   if (replica === null || isCopying(replica) || !hasLeases(ctx)) return;
   await lookAround(ctx);
-  if (isWatching(ctx)) await endSilent(ctx);
-  await deleteLeft(ctx);
+  // Each round handles everything that is due, so no backlog builds up at any rate that the cluster can commit.
+  for (const batch of batches(expired(ctx), limits.leasesEndedAtOnce)) if (isWatching(ctx)) await endSilent(ctx, batch);
+  for (const batch of batches(dueForDeletion(ctx), limits.leasesEndedAtOnce)) await deleteLeft(ctx, batch);
 }
 
-/** Step 9: a lease that was not renewed for its whole time, by this voter's own count. */
-async function endSilent(ctx: Context): Promise<void> {
-  const watch = leaseWatchOf(ctx);
-  const due: LeaseId[] = [];
-  for (const [id, { ttlMs, sinceMs }] of watch.seen) {
-    const silentMs = watch.watchedMs - sinceMs - ttlMs - limits.leaseGraceMs;
-    if (silentMs >= 0 && silentMs >= turnMs(ctx, id)) due.push(id);
-    if (due.length === limits.leasesEndedAtOnce) break;
+/** Step 9. Each command carries the renewal count that was timed, so a renewal that arrives after this call makes it fail. */
+function expired(ctx: Context): readonly EndLease[] {
+  if (!isWatching(ctx)) return [];
+  const { seen, watchedMs } = leaseWatchOf(ctx);
+  const commands: EndLease[] = [];
+  for (const [lease, { ttlMs, renewals, sinceMs }] of seen) {
+    const silentMs = watchedMs - sinceMs - ttlMs - limits.leaseGraceMs;
+    if (silentMs >= 0 && silentMs >= turnMs(ctx, lease)) commands.push({ kind: "endLease", lease, renewals });
   }
-  const states = await ctx.store.read("lease", due);
-  const commands = due.flatMap((lease, i): Command[] => {
-    const [state, seen] = [states[i] ?? null, watch.seen.get(lease)];
-    if (state === null) {
-      watch.seen.delete(lease);
-      watch.ended.set(lease, watch.watchedMs);
-    } else if (state.renewals !== seen?.renewals) watch.seen.set(lease, { ...state, sinceMs: watchedNow(ctx, watch) });
-    else return [{ kind: "endLease", lease, renewals: state.renewals }];
+  return commands;
+}
+
+/** Rereads the records first, because another process may have executed a renewal or the end. */
+async function endSilent(ctx: Context, due: readonly EndLease[]): Promise<void> {
+  const watch = leaseWatchOf(ctx);
+  const leases = due.map(({ lease }) => lease);
+  const states = await ctx.store.read("lease", leases);
+  const commands = due.flatMap((command, i): EndLease[] => {
+    const state = states[i] ?? null;
+    if (state === null) noteMissing(watch, command.lease);
+    else if (state.renewals !== command.renewals) watch.seen.set(command.lease, { ...state, sinceMs: watchedNow(ctx, watch) });
+    else return [command];
     return [];
   });
-  await proposeAll(ctx, commands);
-  // Whoever has ended a lease goes on at once. If it was renewed meanwhile, it has no keys of an ended lease.
-  for (const command of commands) if ("lease" in command && watch.ended.has(command.lease)) watch.ended.set(command.lease, -Infinity);
+  await proposeEnds(ctx, commands);
 }
 
-/** Step 11, for leases whose keys it is this voter's turn to delete. */
-async function deleteLeft(ctx: Context): Promise<void> {
+/** Step 11a: only the result of a committed `endLease` confirms that a lease has ended. */
+async function proposeEnds(ctx: Context, commands: readonly EndLease[]): Promise<void> {
+  const watch = leaseWatchOf(ctx);
+  const results = await proposeAll(ctx, commands);
+  for (const [i, { lease }] of commands.entries()) {
+    const kind = results[i]?.kind;
+    if (kind !== "leaseEnded" && kind !== "leaseNotFound") continue;
+    watch.seen.delete(lease);
+    watch.ended.set(lease, { sinceMs: watch.watchedMs, isConfirmed: true });
+  }
+}
+
+/** Step 11: the voter that confirmed the end deletes at once, and the others wait for their turn. */
+function dueForDeletion(ctx: Context): readonly LeaseId[] {
   const { ended, watchedMs } = leaseWatchOf(ctx);
   const mayDelete = isWatching(ctx);
-  const due: LeaseId[] = [];
-  for (const [id, sinceMs] of ended) {
+  const confirmed: LeaseId[] = [];
+  const others: LeaseId[] = [];
+  for (const [id, { sinceMs, isConfirmed }] of ended) {
+    if (isConfirmed) confirmed.push(id);
     // A replica that does not vote only forgets the leases whose keys the others have deleted.
-    if (!mayDelete || watchedMs - sinceMs >= turnMs(ctx, id)) due.push(id);
-    if (due.length === limits.leasesEndedAtOnce) break;
+    else if (!mayDelete || watchedMs - sinceMs >= turnMs(ctx, id)) others.push(id);
   }
+  return [...confirmed, ...others];
+}
+
+async function deleteLeft(ctx: Context, due: readonly LeaseId[]): Promise<void> {
+  const { ended } = leaseWatchOf(ctx);
   const commands = await deletesOf(ctx, due);
-  if (mayDelete) await proposeAll(ctx, commands);
-  const left = new Set(commands.map(({ lease }) => lease));
-  for (const id of due) {
-    if (left.has(id)) ended.set(id, -Infinity);
-    else ended.delete(id);
-  }
+  const withKeys = new Set(commands.map(({ lease }) => lease));
+  for (const id of due) if (!withKeys.has(id)) ended.delete(id);
+  if (!isWatching(ctx)) return;
+  const alive = await findAlive(ctx, withKeys);
+  const deletes = commands.filter(({ lease }) => !alive.has(lease));
+  await proposeAll(ctx, deletes);
+}
+
+/**
+ * Step 11a. A missing record does not prove that a lease has ended: this process may have read it while another one was replacing the
+ * data. So unconfirmed leases are probed through consensus, and those that still exist are timed again.
+ */
+async function findAlive(ctx: Context, leases: ReadonlySet<LeaseId>): Promise<ReadonlySet<LeaseId>> {
+  const { ended } = leaseWatchOf(ctx);
+  const unconfirmed = (): LeaseId[] => [...leases].filter((id) => ended.get(id)?.isConfirmed !== true);
+  const probes = unconfirmed().map((lease): EndLease => ({ kind: "endLease", lease, renewals: PROBE_RENEWALS }));
+  await proposeEnds(ctx, probes);
+  const alive = new Set(unconfirmed());
+  for (const id of alive) ended.delete(id);
+  await noteUnknown(ctx, alive);
+  return alive;
 }
 
 /** For leases that have ended here: what deletes their keys, or the first page of them. */
@@ -75,48 +117,15 @@ export async function deletesOf(ctx: Context, leases: readonly LeaseId[]): Promi
   return commands;
 }
 
-/** In instances of moderate size: each one waits for what is under way on any of its keys. */
-export async function proposeAll(ctx: Context, commands: readonly Command[]): Promise<void> {
-  const groups: (readonly Command[])[] = [];
-  for (let at = 0; at < commands.length; at += limits.leaseCommandsTogether)
-    groups.push(commands.slice(at, at + limits.leaseCommandsTogether));
-  await Promise.all(groups.map((group) => propose(ctx, { commands: group, idempotencyKey: null, timeoutMs: limits.timeoutDefaultMs })));
+/** Proposes in instances of moderate size, because each one waits for all commands in flight on any of its keys. */
+export async function proposeAll(ctx: Context, all: readonly Command[]): Promise<readonly (CommandResult | undefined)[]> {
+  const proposals = batches(all, limits.leaseCommandsTogether).map(async (commands) => {
+    const { outcome } = await propose(ctx, { commands, idempotencyKey: null, timeoutMs: limits.timeoutDefaultMs });
+    return commands.map((_, i) => (outcome.kind === "results" ? outcome.results[i] : undefined));
+  });
+  return (await Promise.all(proposals)).flat();
 }
 
-/** How far the present look at all leases and their keys has come. null: it is over. */
-const lookingOf = perReplica(() => ({ after: "l" as string | null, isFirst: true, restMs: 0 }));
-
-/**
- * Step 10: finds leases that another process of this replica has executed, or that were there before this process, page by page. Those that
- * have ended are found by the keys that they have left.
- */
-async function lookAround(ctx: Context): Promise<void> {
-  const looking = lookingOf(ctx);
-  const nowMs = ctx.clock.monotonicMs();
-  if (looking.after === null && nowMs < looking.restMs) return;
-  looking.after ??= "l";
-  for (let pages = 0; pages < (looking.isFirst ? limits.leasePagesFirst : 1); pages++) {
-    const prefix = looking.after[0] as string;
-    const names: string[] = await ctx.store.stateNames({ prefix, after: looking.after, limit: limits.pageEntriesMax });
-    await noteUnknown(ctx, new Set(names.map((name) => (prefix === "l" ? (name.slice(1) as LeaseId) : leaseOfAttachment(name)))));
-    const last = names.at(-1);
-    // A lease may have thousands of keys: the next page begins after them.
-    if (names.length === limits.pageEntriesMax && last !== undefined)
-      looking.after = prefix === "l" ? last : afterAttachments(leaseOfAttachment(last));
-    else if (prefix === "l") looking.after = "x";
-    else {
-      [looking.after, looking.isFirst, looking.restMs] = [null, false, nowMs + limits.leaseLookAgainMs];
-      return;
-    }
-  }
-}
-
-async function noteUnknown(ctx: Context, leases: ReadonlySet<LeaseId>): Promise<void> {
-  const watch = leaseWatchOf(ctx);
-  const unknown = [...leases].filter((id) => !watch.seen.has(id) && !watch.ended.has(id));
-  for (const [i, state] of (await ctx.store.read("lease", unknown)).entries()) {
-    const id = unknown[i] as LeaseId;
-    if (state === null) watch.ended.set(id, watch.watchedMs);
-    else if (!watch.seen.has(id)) watch.seen.set(id, { ...state, sinceMs: watchedNow(ctx, watch) });
-  }
+function batches<T>(items: readonly T[], size: number): readonly (readonly T[])[] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) => items.slice(i * size, (i + 1) * size));
 }

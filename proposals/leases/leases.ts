@@ -5,15 +5,16 @@ import { isEnded } from "../../protocol/leases.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, Key, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { Lease, Replica } from "../api.ts";
-import { type Context, identity } from "../core/context.ts";
+import type { Context } from "../core/context.ts";
 import { leaseWatchOf } from "../core/lease-watch.ts";
 import { perReplica } from "../core/per-replica.ts";
 import { attachmentPrefix } from "../core/state-names.ts";
 import { assertCopied } from "../read/read.ts";
 import { within } from "../timers.ts";
-import { assertLeases } from "../write/lease-refusals.ts";
+import { assertLeases, CLUSTER_DIGITS, leasePrefixOf } from "../write/lease-refusals.ts";
 import { propose } from "../write/propose.ts";
 import { deletesOf, proposeAll } from "./end-leases.ts";
+import { isAtLeaseLimit } from "./scan.ts";
 
 export async function grantLease(ctx: Context, input: Parameters<Replica["grantLease"]>[0]): ReturnType<Replica["grantLease"]> {
   const { ttlMs, ...rest } = input;
@@ -21,9 +22,9 @@ export async function grantLease(ctx: Context, input: Parameters<Replica["grantL
   const { leaseTtlMsMin: min, leaseTtlMsMax: max } = limits;
   if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max)
     throw new EpoxyError("badRequest", `ttlMs must be an integer from ${min} to ${max}, got ${ttlMs}`);
-  if (leaseWatchOf(ctx).seen.size >= limits.leasesMax)
+  if (await isAtLeaseLimit(ctx))
     throw new EpoxyError("overloaded", `there are ${limits.leasesMax} leases already: a process needs only one for all its keys`);
-  const lease = `${prefixOf(ctx)}${ctx.random.id().slice(CLUSTER_DIGITS)}` as LeaseId;
+  const lease = `${leasePrefixOf(ctx)}${ctx.random.id().slice(CLUSTER_DIGITS)}` as LeaseId;
   const answer = await propose(ctx, { ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
   const { outcome } = answer;
   if (outcome.kind !== "results") throw new EpoxyError(outcome.kind, "this Idempotency-Key was used for another request, or is too old");
@@ -31,13 +32,6 @@ export async function grantLease(ctx: Context, input: Parameters<Replica["grantL
   // A repeated request gets the lease of the first one.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
   return { lease: result.lease, ttlMs: result.ttlMs };
-}
-
-/** The first digits of an id are those of the cluster. After a restore the cluster has another id, and no earlier holder can renew. */
-const CLUSTER_DIGITS = 8;
-
-function prefixOf(ctx: Context): string {
-  return identity(ctx).clusterId.slice(0, CLUSTER_DIGITS);
 }
 
 type Renewal = { readonly resolve: (result: CommandResult | undefined) => void; readonly reject: (error: unknown) => void };
@@ -48,7 +42,7 @@ export async function renewLease(
   { lease, timeoutMs }: Parameters<Replica["renewLease"]>[0],
 ): ReturnType<Replica["renewLease"]> {
   assertLeases(ctx);
-  if (!lease.startsWith(prefixOf(ctx))) return null;
+  if (!lease.startsWith(leasePrefixOf(ctx))) return null;
   const renewal = new Promise<CommandResult | undefined>((resolve, reject) => {
     const waiting = renewalsOf(ctx);
     if (waiting.size === 0) ctx.clock.after(limits.renewTogetherMs, () => void renewTogether(ctx));
@@ -88,10 +82,16 @@ export async function endLease(ctx: Context, { lease, timeoutMs }: Parameters<Re
   // Everything that was attached before the end is executed here, and nothing can be attached after it.
   const deleteAll = async () => {
     for (let keys = await deletesOf(ctx, [lease]); keys.length > 0; keys = await deletesOf(ctx, [lease])) await proposeAll(ctx, keys);
+    // An empty index proves nothing while the data is being replaced.
+    await assertCopied(ctx);
     return true;
   };
-  if ((await within(ctx.clock, deadlineMs - ctx.clock.monotonicMs(), deleteAll())) === null)
-    throw new EpoxyError("outcomeUnknown", "the lease has ended, and its last keys are still being deleted");
+  const isDone = await within(ctx.clock, deadlineMs - ctx.clock.monotonicMs(), deleteAll()).catch((error: unknown) => {
+    // The end is committed, so the client must not get an error that says that nothing was proposed.
+    if (error instanceof EpoxyError) return null;
+    throw error;
+  });
+  if (isDone === null) throw new EpoxyError("outcomeUnknown", "the lease has ended, and its last keys are still being deleted");
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
 }
 

@@ -1,8 +1,8 @@
 /** What is refused before it is proposed, because execution cannot: replicas may have counted leases and keys in different orders. */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
-import type { Command, LeaseId } from "../../protocol/types.ts";
-import { assertFormat, type Context, clusterFormat } from "../core/context.ts";
+import type { Command, LeaseId, SimpleCommand } from "../../protocol/types.ts";
+import { assertFormat, type Context, clusterFormat, identity } from "../core/context.ts";
 import { perReplica } from "../core/per-replica.ts";
 import { attachmentPrefix } from "../core/state-names.ts";
 
@@ -14,6 +14,27 @@ export function hasLeases(ctx: Context): boolean {
 /** @throws EpoxyError notReady in a cluster of an older format */
 export function assertLeases(ctx: Context): void {
   assertFormat(ctx, 2, "leases");
+}
+
+/** A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it recognizes the old cluster's leases. */
+export const CLUSTER_DIGITS = 8;
+
+export function leasePrefixOf(ctx: Context): string {
+  return identity(ctx).clusterId.slice(0, CLUSTER_DIGITS);
+}
+
+const NEVER_GRANTED = "0".repeat(32) as LeaseId;
+
+/**
+ * LEASES step 15: a restored lease has a record, but must take no new key, because its holder has the token base of the old cluster.
+ * Substituting an id without a record gives the result of an expired lease, at replicas of every version.
+ */
+export function withoutForeignLeases(ctx: Context, commands: readonly Command[]): readonly Command[] {
+  if (!usesLeases(commands)) return commands;
+  const prefix = leasePrefixOf(ctx);
+  const replace = <C extends Command | SimpleCommand>(command: C): C =>
+    command.kind === "attach" && !command.lease.startsWith(prefix) ? { ...command, lease: NEVER_GRANTED } : command;
+  return commands.map((command) => (command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command)));
 }
 
 /** The keys of each lease when this process last counted them, and those that it has attached since. */

@@ -15,7 +15,7 @@ import { within } from "../timers.ts";
 import { batchingOf, joinBatch } from "./batch.ts";
 import { fingerprintOf } from "./fingerprint.ts";
 import { refuseUnstorableLeases } from "./lease-permissions.ts";
-import { refuseLeases, usesLeases } from "./lease-refusals.ts";
+import { refuseLeases, usesLeases, withoutForeignLeases } from "./lease-refusals.ts";
 import { noQuorum, nothingProposed, outcomeUnknown } from "./refusals.ts";
 import { stampOf } from "./stamps.ts";
 import type { Caller, CallerRequest } from "./submit.ts";
@@ -103,10 +103,11 @@ function refuseEarly(ctx: Context): void {
   if (lag !== null) throw new EpoxyError("notReady", lag);
 }
 
-async function makeEntry(ctx: Context, { commands, idempotencyKey }: ProposeInput): Promise<Entry> {
+async function makeEntry(ctx: Context, { commands: requested, idempotencyKey }: ProposeInput): Promise<Entry> {
+  const commands = withoutForeignLeases(ctx, requested);
   if (idempotencyKey === null) return { commands, idempotency: null };
   return {
     commands,
-    idempotency: { key: idempotencyKey, fingerprint: fingerprintOf(commands), stampMs: await stampOf(ctx, idempotencyKey) },
+    idempotency: { key: idempotencyKey, fingerprint: fingerprintOf(requested), stampMs: await stampOf(ctx, idempotencyKey) },
   };
 }

@@ -1,0 +1,103 @@
+/** Reconciles the leases that this process remembers with its store, which other processes also write. spec/LEASES.md step 10. */
+import { isVoter } from "../../protocol/chain.ts";
+import { limits } from "../../protocol/limits.ts";
+import type { LeaseId } from "../../protocol/types.ts";
+import { type Context, isCopying } from "../core/context.ts";
+import { leaseWatchOf, noteMissing, watchedNow } from "../core/lease-watch.ts";
+import { perReplica } from "../core/per-replica.ts";
+import { afterAttachments, leaseOfAttachment } from "../core/state-names.ts";
+
+type Role = "copying" | "learner" | "voter";
+
+type Scan = {
+  /** The last name that the current scan has read. Null between two scans. */
+  after: string | null;
+  isFirst: boolean;
+  /** When the next scan may start. */
+  restMs: number;
+  /** The leases that were known when the current scan started, and that it has not found yet. */
+  unseen: Set<LeaseId>;
+  role: Role | null;
+};
+
+const scanOf = perReplica((): Scan => ({ after: null, isFirst: true, restMs: -Infinity, unseen: new Set(), role: null }));
+
+/** Step 10a: starts over as after a restart. The data behind what this process remembers may have been replaced, or never verified. */
+export function resetOnRoleChange(ctx: Context): void {
+  const { replica, chain } = ctx.known;
+  if (replica === null) return;
+  const scan = scanOf(ctx);
+  const role = isCopying(replica) ? "copying" : isVoter(chain, replica.epoch, replica.self) ? "voter" : "learner";
+  const previous = scan.role ?? role;
+  scan.role = role;
+  if (role === previous) return;
+  const { seen, ended } = leaseWatchOf(ctx);
+  seen.clear();
+  ended.clear();
+  [scan.after, scan.isFirst, scan.restMs] = [null, true, -Infinity];
+}
+
+/**
+ * Scans the names of all leases and then of their keys, page by page. This finds leases that another process granted or ended, and those
+ * that existed before this process started.
+ */
+export async function lookAround(ctx: Context): Promise<void> {
+  const [scan, watch] = [scanOf(ctx), leaseWatchOf(ctx)];
+  const nowMs = ctx.clock.monotonicMs();
+  if (scan.after === null) {
+    if (nowMs < scan.restMs) return;
+    scan.after = "l";
+    scan.unseen = new Set(watch.seen.keys());
+  }
+  for (let pages = 0; pages < (scan.isFirst ? limits.leasePagesFirst : 1); pages++) {
+    const prefix = scan.after[0] as string;
+    const names: string[] = await ctx.store.stateNames({ prefix, after: scan.after, limit: limits.pageEntriesMax });
+    const leases = new Set(names.map((name) => (prefix === "l" ? (name.slice(1) as LeaseId) : leaseOfAttachment(name))));
+    for (const id of leases) scan.unseen.delete(id);
+    await noteUnknown(ctx, leases);
+    const last = names.at(-1);
+    // A lease may have thousands of keys: the next page begins after them.
+    if (names.length === limits.pageEntriesMax && last !== undefined)
+      scan.after = prefix === "l" ? last : afterAttachments(leaseOfAttachment(last));
+    else if (prefix === "l") {
+      for (const id of scan.unseen) if (watch.seen.has(id)) noteMissing(watch, id);
+      scan.unseen.clear();
+      scan.after = "x";
+    } else {
+      [scan.after, scan.isFirst, scan.restMs] = [null, false, nowMs + limits.leaseLookAgainMs];
+      return;
+    }
+  }
+}
+
+/** Reads the records of the leases that this process does not know yet. */
+export async function noteUnknown(ctx: Context, leases: ReadonlySet<LeaseId>): Promise<void> {
+  const watch = leaseWatchOf(ctx);
+  const unknown = [...leases].filter((id) => !watch.seen.has(id) && !watch.ended.has(id));
+  if (unknown.length === 0) return;
+  for (const [i, state] of (await ctx.store.read("lease", unknown)).entries()) {
+    const id = unknown[i] as LeaseId;
+    if (state === null) noteMissing(watch, id);
+    else if (!watch.seen.has(id)) watch.seen.set(id, { ...state, sinceMs: watchedNow(ctx, watch) });
+  }
+}
+
+/**
+ * Whether the cluster has `leasesMax` leases. The count in memory includes leases that another process has ended since the last scan, so
+ * at the limit one page of them is checked against the store. Live leases move to the back, and the next call checks the next page.
+ */
+export async function isAtLeaseLimit(ctx: Context): Promise<boolean> {
+  const watch = leaseWatchOf(ctx);
+  if (watch.seen.size < limits.leasesMax) return false;
+  const page: LeaseId[] = [];
+  for (const id of watch.seen.keys()) if (page.push(id) === limits.pageEntriesMax) break;
+  const states = await ctx.store.read("lease", page);
+  for (const [i, id] of page.entries()) {
+    const known = watch.seen.get(id);
+    if (known === undefined) continue;
+    watch.seen.delete(id);
+    if (states[i] === null) noteMissing(watch, id);
+    else watch.seen.set(id, known);
+  }
+  return watch.seen.size >= limits.leasesMax;
+}
