@@ -50,12 +50,10 @@ function refuse(message: string): Removal {
   return { kind: "refused", message };
 }
 
-/**
- * A restore raises the version of the members key by this, and the new cluster counts on from there. So the version also counts the
- * restores, and a fencing token that is made with their number grows over each of them: spec/LEASES.md.
- */
+/** A restore raises the version of the members key by this. The version holds the base of fencing tokens: see tokens.ts. */
 export const VERSIONS_OF_A_RESTORE = 2 ** 32;
 
+/** The token base in units of 2^32, which is how earlier releases read it from a backup. 0 if the data was never restored. */
 export function restoresOf(version: number): number {
   return Math.floor(version / VERSIONS_OF_A_RESTORE);
 }

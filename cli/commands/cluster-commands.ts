@@ -31,6 +31,8 @@ export function registerClusterCommands(program: Command): void {
     .command("restore <file>")
     .description("write a backup (- for standard input) into an empty Redis, to start a new cluster with it")
     .option("--redis <url>", "the empty Redis, with appendonly yes and appendfsync always (or EPOXY_REDIS, or REDIS_URL)")
+    .option("--bump-versions <n>", "add this to the version of every key, so that versions read after the backup do not match again")
+    .option("--tokens-above <token>", "issue only fencing tokens above this one; needed only if a clock is or was wrong")
     .option("--json", "print JSON")
     .addHelpText(
       "after",

@@ -1,36 +1,48 @@
 /** `epoxy restore FILE --redis URL`: writes a backup into an empty Redis, with which a new cluster can start. */
 import { checkBackup, type Source } from "../../server/backup/read.ts";
-import { restore as restoreInto } from "../../server/backup/restore.ts";
+import { type RestoreOptions, restore as restoreInto, TOKEN_BASE_MAX } from "../../server/backup/restore.ts";
 import { variable } from "../../server/settings/sources.ts";
+import { integer } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { json, line } from "../output.ts";
 import { openSource } from "../source.ts";
 import { createWaitLine } from "../wait-line.ts";
 
-export async function restore(file: string, options: { readonly redis?: string; readonly json?: boolean }): Promise<void> {
+/** Far more than the changes of one key between a backup and its restore, and far less than the room that tokens leave for versions. */
+const BUMP_MAX = 2 ** 32;
+
+type Options = { readonly redis?: string; readonly json?: boolean; readonly bumpVersions?: string; readonly tokensAbove?: string };
+
+export async function restore(file: string, options: Options): Promise<void> {
   const redis = options.redis || variable(process.env, "EPOXY_REDIS") || variable(process.env, "REDIS_URL");
   if (!redis) throw new UsageError("the Redis is missing: give --redis URL (or EPOXY_REDIS, or REDIS_URL) of an empty one");
+  const raise = {
+    bumpVersions: integer("--bump-versions", options.bumpVersions ?? "0", { min: 0, max: BUMP_MAX }),
+    tokensAbove: integer("--tokens-above", options.tokensAbove ?? "0", { min: 0, max: TOKEN_BASE_MAX }),
+  };
   const source = await openSource(file);
-  await restoreFrom(source, { file, redis, isJson: options.json === true }).finally(() => source.close());
+  await restoreFrom(source, { file, redis, raise, isJson: options.json === true }).finally(() => source.close());
 }
 
-type Given = { readonly file: string; readonly redis: string; readonly isJson: boolean };
+type Given = { readonly file: string; readonly redis: string; readonly raise: RestoreOptions; readonly isJson: boolean };
 
-async function restoreFrom(source: Source, { file, redis, isJson }: Given): Promise<void> {
+async function restoreFrom(source: Source, { file, redis, raise, isJson }: Given): Promise<void> {
   const { head, keys: expected } = await checkBackup(source);
   const progress = createWaitLine(process.stderr);
   let told = 0;
-  const keys = await restoreInto(source, redis, (written) => {
+  const onProgress = (written: number): void => {
     if (isJson || !process.stderr.isTTY || written - told < 1_000) return;
     told = written;
     progress.say(`${written} of ${expected} keys`);
-  }).finally(progress.done);
+  };
+  const keys = await restoreInto(source, redis, onProgress, raise).finally(progress.done);
   process.exitCode = exit.done;
   if (isJson) return json({ file, ...head, keys });
   line(
     `${keys} keys, deleted ones included, as replica ${head.replica} of cluster ${head.cluster} had them at ${head.takenAt}; the digest fits.`,
   );
   line("The backup lacks writes that this replica had not executed by then, and the idempotency keys of earlier requests.");
+  line("It also lacks locks that were taken later: stop their holders, or wait until their leases expire, before the new cluster serves.");
   line(
     "Now start a new cluster on this Redis: epoxy server --bootstrap --redis URL … Then add the other datacenters, each with an empty Redis.",
   );

@@ -1,6 +1,7 @@
 /** Writes the keys of a backup into an empty store. A bootstrap then begins a new cluster with them. */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
+import { restoredVersion } from "../../protocol/tokens.ts";
 import type { LeaseState } from "../../protocol/types.ts";
 import { MEMBERS_KEY } from "../core/context.ts";
 import type { Store, Transaction } from "../ports.ts";
@@ -11,10 +12,22 @@ import type { BackupEntry } from "./take.ts";
 /** The most entries of one transaction, and bytes of values after which it ends earlier. */
 const TOGETHER = { entries: 200, bytes: 4 * 1024 * 1024 };
 
-/** `restores`: how often this data was restored before. `floor`: FORGETTING step 10; null if the cluster forgets nothing. */
-export type Origin = { readonly restores: number; readonly floor: number | null };
+export type Origin = {
+  /** The old cluster's token base in units of 2^32, rounded down. Backups of earlier releases have only this. */
+  readonly restores: number;
+  readonly tokenBase?: number;
+  /** FORGETTING step 10; null if the cluster forgets nothing. */
+  readonly floor: number | null;
+};
 
-export type Target = {
+export type RestoreOptions = {
+  /** Every fencing token of the new cluster is higher than this, whatever the clock says (LEASES step 16). */
+  readonly tokensAbove?: number;
+  /** Added to the version of every key and to the floor (LEASES step 17). */
+  readonly bumpVersions?: number;
+};
+
+export type Target = RestoreOptions & {
   readonly store: Store;
   /** Names the store in messages. */
   readonly place: string;
@@ -31,7 +44,7 @@ export type Target = {
  */
 export async function restoreKeys(
   all: AsyncGenerator<BackupEntry, Origin>,
-  { store, place, incarnation, onProgress }: Target,
+  { store, place, incarnation, onProgress, tokensAbove = 0, bumpVersions = 0 }: Target,
 ): Promise<number> {
   await refuseUsed(store, place);
   let keys = 0;
@@ -39,19 +52,20 @@ export async function restoreKeys(
   const groups = together(all);
   let next = await groups.next();
   for (; next.done !== true; next = await groups.next()) {
-    const put = await putAll(store, next.value, place);
+    const entries = next.value.map(([key, state, ttlMs]): BackupEntry => [key, { ...state, version: state.version + bumpVersions }, ttlMs]);
+    const put = await putAll(store, entries, place);
     keys += put.isNew;
     digest = (digest + put.digest) % DIGEST_MODULUS;
     onProgress(keys);
   }
   if ((await store.digest()) !== digest)
     throw new EpoxyError("internal", `the digest of what was written to ${place} does not fit: empty it and restore again`);
-  const { restores, floor } = next.value;
-  const version = (restores + 1) * VERSIONS_OF_A_RESTORE;
+  const { restores, tokenBase = 0, floor } = next.value;
+  const version = restoredVersion(Math.max(restores * VERSIONS_OF_A_RESTORE, tokenBase, tokensAbove));
   // The disk's record is written last. Without it a server knows that the restore did not finish.
   await store.transact((tx) => {
     refuseNamed(tx, place);
-    tx.put({ kind: "value", id: MEMBERS_KEY, record: { value: null, version, ...(floor !== null && { note: floor }) } });
+    tx.put({ kind: "value", id: MEMBERS_KEY, record: { value: null, version, ...(floor !== null && { note: floor + bumpVersions }) } });
     tx.put({ kind: "disk", id: "", record: { incarnation } });
   });
   return keys;

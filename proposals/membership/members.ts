@@ -5,6 +5,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { newestAfter } from "../../protocol/format.ts";
 import { decodeMembers, encodeMembers, firstMembers } from "../../protocol/members.ts";
 import type { PeerReply, PeerRequestOf, RequestHeader } from "../../protocol/messages.ts";
+import { newTokenBase } from "../../protocol/tokens.ts";
 import type { Epoch, Members, ReplicaId, ReplicaState } from "../../protocol/types.ts";
 import { type Context, isCopying, MEMBERS_KEY } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
@@ -21,6 +22,7 @@ export async function bootstrap(
 ): Promise<void> {
   const { clusterName, name, peerUrl, apiUrl } = input;
   const clusterId = ctx.random.id();
+  const tokenBase = await chooseTokenBase(ctx);
   const closed = firstClosedHour(ctx.clock.wallMs());
   await ctx.store.transact((tx) => {
     const known = tx.get("replica", "");
@@ -45,12 +47,26 @@ export async function bootstrap(
     });
     tx.put({ kind: "chain", id: "", record: { links: [link] } });
     tx.put({ kind: "progress", id: "", record: { executed: [], globalFloor: [] } });
-    const version = (restored?.version ?? 0) + 1;
+    const version = (tokenBase ?? restored?.version ?? 0) + 1;
     tx.put({ kind: "value", id: MEMBERS_KEY, record: { value: encodeMembers(members), version } });
     for (const write of closed) tx.put(write);
   });
   await loadIdentity(ctx);
   await loadMembers(ctx);
+}
+
+/** LEASES step 16. Null unless the store holds a restored backup and no cluster yet. */
+async function chooseTokenBase(ctx: Context): Promise<number | null> {
+  const restored = await ctx.store.transact((tx) => (tx.get("replica", "") === null ? tx.get("value", MEMBERS_KEY) : null));
+  if (restored === null) return null;
+  const { base, waitMs, isFromClock } = newTokenBase(restored.version, ctx.clock.wallMs());
+  if (isFromClock) await ctx.clock.sleep(waitMs, ctx.stop.signal);
+  else
+    ctx.log.warn(
+      { tokenBase: base },
+      "the clock is wrong or behind the restored fencing tokens, so the token base comes from the restore alone. Check the clock, and pass --tokens-above to the next epoxy restore",
+    );
+  return base;
 }
 
 function identityRecord(input: Omit<ReplicaState, "frozen" | "reported">): ReplicaState {

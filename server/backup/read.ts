@@ -5,6 +5,8 @@ import { StringDecoder } from "node:string_decoder";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
+import { TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 import type { LeaseId } from "../../protocol/types.ts";
 import { keyFromJson, valueFromJson } from "../http/json.ts";
 import { type End, type EntryLine, type FloorLine, FORMAT, type Head } from "./write.ts";
@@ -134,6 +136,10 @@ function headOf(file: string, head: Head): Head {
   if (typeof head.epoxyBackup !== "number") throw new EpoxyError("badRequest", `${file} is not a backup of Epoxy`);
   if (head.epoxyBackup > FORMAT)
     throw new EpoxyError("badRequest", `${file} has format ${head.epoxyBackup}, and this version reads formats up to ${FORMAT}`);
+  const { restores = 0, tokenBase = 0 } = head;
+  const isInRange = (count: number, unit: number): boolean => Number.isInteger(count) && count >= 0 && count * unit <= TOKEN_BASE_MAX;
+  if (!isInRange(restores, VERSIONS_OF_A_RESTORE) || !isInRange(tokenBase, 1))
+    throw damaged(file, `its base of fencing tokens is not an integer from 0 to ${TOKEN_BASE_MAX}`);
   return head;
 }
 

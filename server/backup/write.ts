@@ -20,8 +20,10 @@ export type Head = {
   readonly replica: number;
   readonly epoch: number;
   readonly takenAt: string;
-  /** How often this data was restored before. Absent: never. */
+  /** `tokenBase` in units of 2^32, rounded down, for earlier releases. Absent if the data was never restored. */
   readonly restores?: number;
+  /** The base of the cluster's fencing tokens. Absent if it is 0, and in backups of earlier releases. */
+  readonly tokenBase?: number;
 };
 /**
  * A deleted key has the value null. It keeps its version, since versions of a key never repeat. A key that belongs to a lease names it, with

@@ -1,7 +1,11 @@
 /** `GET /v1/backup`: this replica's key space at one point of its execution order, streamed while it serves. */
 import { Readable } from "node:stream";
 import type { FastifyInstance } from "fastify";
+import { MEMBERS_KEY } from "../../proposals/core/context.ts";
+import { DamagedRecord } from "../../proposals/ports.ts";
 import { assert } from "../../protocol/assert.ts";
+import { restoresOf, VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
+import { tokenBaseOf } from "../../protocol/tokens.ts";
 import { backupLines, FORMAT } from "../backup/write.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { parseQuery } from "../http/json.ts";
@@ -13,15 +17,28 @@ export function addBackupRoute(app: FastifyInstance, deps: AppDeps): void {
   app.get("/v1/backup", { config: { scope: "admin" }, schema, exposeHeadRoute: false }, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     assertActive(deps);
-    const { clusterId, clusterName, self, epoch, format, forgetting, restores } = replica.report();
+    const { clusterId, clusterName, self, epoch, format, forgetting } = replica.report();
     assert(clusterId !== null && self !== null, "an active replica is one of a cluster");
     const takenAt = new Date(clock.wallMs()).toISOString();
     const epoxyBackup = forgetting ? FORMAT : Math.min(2, format);
     const head = { epoxyBackup, cluster: clusterName ?? "", clusterId, replica: self, epoch, takenAt };
-    const lines = backupLines(store, restores === 0 ? head : { ...head, restores });
+    const tokenBase = await tokenBaseForBackup(deps);
+    const lines = backupLines(store, tokenBase === 0 ? head : { ...head, restores: restoresOf(tokenBase), tokenBase });
     const body = Readable.from(lines);
     // The answer has begun, so its status cannot change. The file lacks its last line, and `epoxy restore` refuses it.
     body.on("error", (error) => log.warn({ error: String(error) }, "a backup ended early: its file is not complete, take another one"));
     return reply.type("application/x-ndjson").send(body);
   });
+}
+
+/** A corrupt members key must not prevent a backup. The next base then relies on the clock, and on what this process remembers. */
+async function tokenBaseForBackup({ store, replica, log }: AppDeps): Promise<number> {
+  try {
+    const [members] = await store.read("value", [MEMBERS_KEY]);
+    return tokenBaseOf(members?.version ?? 0);
+  } catch (error) {
+    if (!(error instanceof DamagedRecord)) throw error;
+    log.warn({}, "the members key is corrupt, so this backup may lack the base of fencing tokens: restore it with --tokens-above");
+    return replica.report().restores * VERSIONS_OF_A_RESTORE;
+  }
 }

@@ -1,8 +1,9 @@
 /** Routes for leases: spec/LEASES.md. A key is attached to a lease by the command or the request that writes it. */
 import type { FastifyContextConfig, FastifyInstance, FastifyRequest } from "fastify";
 import { Type } from "typebox";
+import { MEMBERS_KEY } from "../../proposals/core/context.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { VERSIONS_OF_A_RESTORE } from "../../protocol/members.ts";
+import { tokenBaseOf } from "../../protocol/tokens.ts";
 import type { LeaseId } from "../../protocol/types.ts";
 import { checkRight, hasRight, type Rights } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
@@ -11,6 +12,7 @@ import { asObject, onlyFields } from "../http/fields.ts";
 import { keyToJson, leaseFromJson, parseQuery } from "../http/json.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
+import { assertActive } from "./active.ts";
 import { checkLease, checkRenewal } from "./command-rights.ts";
 import { cursorOf, keyOfCursor, limitOf } from "./pages.ts";
 import {
@@ -45,8 +47,11 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
     parseQuery(originalUrl, []);
     const { ttlMs } = onlyFields(asObject(body, "the body"), ["ttlMs"], "the body");
     const input = { idempotencyKey: idempotencyKeyOf(headers), timeoutMs: timeoutOf(headers), trace: traceOf(headers) };
-    const granted = await admission.run(() => replica.grantLease({ ttlMs: ttlMs as number, ...input }));
-    return { id: granted.lease, ttlMs: granted.ttlMs, tokenBase: VERSIONS_OF_A_RESTORE * replica.report().restores };
+    return admission.run(async () => {
+      const tokenBase = await readTokenBase(deps, input.timeoutMs);
+      const granted = await replica.grantLease({ ttlMs: ttlMs as number, ...input });
+      return { id: granted.lease, ttlMs: granted.ttlMs, tokenBase };
+    });
   });
 
   const renewSchema = {
@@ -99,6 +104,18 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
     const { entries, next } = await replica.leases(after, limitOf(limit));
     return { leases: entries.map((lease) => ({ ...lease, leftMs: Math.round(lease.leftMs) })), cursor: next };
   });
+}
+
+/**
+ * Reads the store, because this process may not have loaded the members since another one completed a snapshot or repaired them.
+ *
+ * @throws EpoxyError notReady while the replica lacks the members key
+ */
+async function readTokenBase(deps: AppDeps, timeoutMs: number): Promise<number> {
+  assertActive(deps);
+  const { value, version } = await deps.replica.read(MEMBERS_KEY, "local", timeoutMs);
+  if (value === null) throw new EpoxyError("notReady", "this replica is learning: it has not copied all data yet");
+  return tokenBaseOf(version);
 }
 
 /** @throws EpoxyError forbidden if the token may not write all keys of the lease, and what `Replica.propose` throws */
