@@ -36,10 +36,14 @@ export function createAdministration(ask: Ask, endpoints: readonly string[]) {
       const take = (answer: Answer) => (answer.status === 404 ? null : jsonWith<InstanceAnswer>("status")(answer));
       return ask({ ...get<InstanceAnswer | null>(instancePath(id), options, take), mayBeAbsent: true });
     },
-    /** Recovers an instance now. Recovering a decided instance changes nothing, so the call counts as a read. */
+    /** Recovers an instance now. Recovering a decided instance changes nothing, so the call is safe to retry. */
     async recover(id: string, options: CallOptions = {}): Promise<InstanceAnswer> {
       checkOptions("recover", options, callNames);
-      return ask({ ...get(`${instancePath(id)}/recover`, options, jsonWith<InstanceAnswer>("status")), method: "POST" });
+      return ask({
+        ...get(`${instancePath(id)}/recover`, options, jsonWith<InstanceAnswer>("status")),
+        method: "POST",
+        effect: "idempotent",
+      });
     },
     /** Sends a GET to any path, for requests that have no method here. Throws if the answer is an error. */
     async raw(path: string, options: CallOptions = {}): Promise<Answer> {

@@ -15,9 +15,10 @@ export type Call<T> = {
   readonly body?: string | Uint8Array;
   /**
    * `read`: the request changes nothing, so every failure is a NothingHappened. `keyed`: it has an idempotency key, so it may be sent
-   * again even if its outcome is unknown. `once`: it may not be sent again then.
+   * again even if its outcome is unknown. `idempotent`: it is safe to retry without a key, but it changes state, so a missing response
+   * is an OutcomeUnknown. `once`: it must not be retried after an unknown outcome.
    */
-  readonly effect: "read" | "keyed" | "once";
+  readonly effect: "read" | "keyed" | "idempotent" | "once";
   /**
    * What a read needs. `local`: only the endpoint's own store, so an endpoint that takes no proposals answers it too. `shared`: other
    * datacenters too, and a busy server refuses it like a write.

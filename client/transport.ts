@@ -63,10 +63,9 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     }
     tried++;
     endpoints.report(turn.url, "result" in outcome ? "ready" : healthAfter(outcome, what));
-    const isAnswered = "result" in outcome || outcome.status === 412;
+    const isAnswered = "result" in outcome || isVerdict(outcome);
     if (isAnswered) unsettled.delete(what.key);
     if ("result" in outcome) return outcome.result;
-    // A condition that was not met is the write's own answer, even if an earlier try had an unknown outcome.
     if (isAnswered) throw outcome;
     if (outcome instanceof OutcomeUnknown) unknown ??= outcome;
     reasons.set(turn.url, outcome);
@@ -89,6 +88,11 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   if (unknown !== null && what.key !== undefined) remember(unsettled, what.key, unknown);
   const earlier = last.code === "badRequest" ? undefined : unsettled.get(what.key);
   throw unknown ?? (earlier === undefined ? last : stillUnknown(earlier, last));
+}
+
+/** A failed condition or a missing lease is decided by consensus. It is the call's result, even if an earlier try had an unknown outcome. */
+function isVerdict({ status, code }: RequestError): boolean {
+  return status === 412 || code === "leaseNotFound";
 }
 
 /** The refusal says nothing about the earlier try, but it explains why repeating the call did not help. */
@@ -167,7 +171,7 @@ function mayTryAgain<T>(error: RequestError, what: Call<T>): boolean {
   // Every datacenter asks the same coordinator, and this one has already tried for seconds.
   if (error.code === "coordinatorUnreachable") return false;
   if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted") return false;
-  if (error instanceof OutcomeUnknown) return what.effect === "keyed";
+  if (error instanceof OutcomeUnknown) return what.effect === "keyed" || what.effect === "idempotent";
   if (isNotEpoxy(error.code)) return true;
   return error.status === null || refusedThere.has(error.status) || (what.effect === "read" && error.status >= 500);
 }
