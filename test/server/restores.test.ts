@@ -76,13 +76,13 @@ describe("restores", { concurrency: true }, () => {
 
   test("tokens grow after a backup of a datacenter whose members key is corrupt", async (t) => {
     const restored = await start(t, await (await start(t)).backup());
-    const before = await restored.token();
+    const before = await restored.grant();
     await restored.cluster.process(1).stop();
     const { records } = restored.cluster.site(1).disk;
     records.set("v:", Uint8Array.from(records.get("v:") as Uint8Array).reverse());
     const backup = await serve(t, await restored.cluster.start(1)).backup();
     assert.equal((await checkBackup(backup)).head.tokenBase, undefined);
-    assertGrowing([before, await (await start(t, backup)).token()]);
+    assertGrowing([before.tokenBase, (await (await start(t, backup)).grant()).tokenBase]);
   });
 
   test("tokens grow under a clock that is behind or far ahead, and tokensAbove covers what the backup cannot know", async (t) => {
