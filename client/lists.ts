@@ -1,7 +1,7 @@
 /** The client's calls for all keys with a prefix. */
-import { type Bytes, queryOf, toBytes, type WireBytes } from "./bytes.ts";
+import { type Bytes, queryOf, type WireBytes } from "./bytes.ts";
 import { type Ask, type CallOptions, callNames, callOptionsOf } from "./commands.ts";
-import { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
+import { createDeletePrefix } from "./delete-prefix.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { jsonWith } from "./outcome.ts";
 import type { KeyAnswer, ListAnswer } from "./types.ts";
@@ -26,10 +26,8 @@ export type ListOptions = CallOptions & {
 };
 export type ListAllOptions = Omit<ListOptions, "limit" | "cursor" | "delimiter">;
 export type CountOptions = Omit<ListOptions, "limit" | "cursor" | "keysOnly">;
-export type DeletePrefixOptions = CallOptions & {
-  /** Called after each page with the number of keys that are deleted so far. */
-  readonly progress?: ((deleted: number) => void) | undefined;
-};
+export type { DeletePrefixOptions } from "./delete-prefix.ts";
+
 type EntryOf<Options extends ListOptions> = Options extends { readonly keysOnly: true } ? Omit<KeyAnswer, "value"> : KeyAnswer;
 /** A page as its options ask for it. */
 export type ListPage<Options extends ListOptions> = Omit<ListAnswer, "entries"> & {
@@ -39,7 +37,6 @@ export type ListPage<Options extends ListOptions> = Omit<ListAnswer, "entries"> 
 const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, keysOnly: true };
 const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, delimiter: true };
 const listNames: Names<ListOptions> = { ...countNames, limit: true, cursor: true, keysOnly: true };
-const deleteNames: Names<DeletePrefixOptions> = { ...callNames, progress: true };
 const pageEntries = 1_000;
 
 export function createLists(ask: Ask) {
@@ -82,37 +79,8 @@ export function createLists(ask: Ask) {
       }
       return count;
     },
-    /**
-     * Deletes all keys with this prefix, page by page, and returns their number. This is not atomic. Other callers see some keys deleted before
-     * others, and keys that are written meanwhile may stay. `timeoutMs` is for each page.
-     * @throws NothingHappened, OutcomeUnknown for a page, with the number of keys that were deleted before in `details.deleted`. Call it again
-     */
-    async deletePrefix(prefix: Bytes | WireBytes, options: DeletePrefixOptions = {}): Promise<number> {
-      checkOptions("deletePrefix", options, deleteNames);
-      if (toBytes(prefix, "prefix").length === 0) throw new TypeError("deletePrefix needs a prefix of at least one byte");
-      let deleted = 0;
-      try {
-        for (let cursor: string | null | undefined; cursor !== null; ) {
-          const path = `/v1/kv?${queryOf({ prefix, limit: "512", cursor })}`;
-          const take = jsonWith<DeletedAnswer>("deleted");
-          // A page that is deleted twice does no harm.
-          const call = { method: "DELETE", path, effect: "keyed", newer: "deletePrefix", take } as const;
-          const page: DeletedAnswer = await ask({ ...callOptionsOf(options), ...call });
-          deleted += page.deleted;
-          cursor = page.cursor;
-          options.progress?.(deleted);
-        }
-      } catch (error) {
-        if (!(error instanceof RequestError)) throw error;
-        const Same = error instanceof OutcomeUnknown ? OutcomeUnknown : NothingHappened;
-        const { code, status, endpoint, answer } = error;
-        const message = `${error.message}. ${deleted} keys were deleted before`;
-        throw new Same({ code, message, status, endpoint, answer, details: { ...error.details, deleted } }, { cause: error });
-      }
-      return deleted;
-    },
+    deletePrefix: createDeletePrefix(ask),
   };
 }
 
 type CountAnswer = { readonly count: number; readonly cursor: string | null };
-type DeletedAnswer = { readonly deleted: number; readonly cursor: string | null };

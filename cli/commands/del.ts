@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { RequestError } from "../../client/errors.ts";
 import { keyOf, withClient } from "../context.ts";
-import { type ExitCode, exit, UsageError } from "../exit.ts";
+import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
 import { absence, json, line, note } from "../output.ts";
 import { conditions } from "./put.ts";
 
@@ -34,7 +34,11 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   const progress = (deleted: number) => {
     if (process.stderr.isTTY) note(`${deleted} keys deleted`);
   };
-  const deleted = await client.deletePrefix(prefix, { progress });
+  const deleted = await client.deletePrefix(prefix, { progress }).catch((error: unknown) => {
+    // A later page was rejected, so a rerun would fail too: this is a plain error, and not the exit code that asks for a retry.
+    const isRejected = error instanceof RequestError && exitCodeOf(error.cause) === exit.error && error.outcome === "unknown";
+    throw isRejected ? new CommandError(error.message, exit.error, { cause: error }) : error;
+  });
   if (asJson) json({ deleted });
   else line(`ok, ${deleted} keys deleted`);
   return exit.done;

@@ -1,9 +1,21 @@
 /** What lists in pages share: how many entries a page has, and where the next one begins. */
+import { Type } from "typebox";
 import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { expected } from "../http/json.ts";
 
-export const PAGE_DEFAULT = 100;
+const PAGE_DEFAULT = 100;
+
+export const pageParameters = {
+  limit: Type.Optional(
+    Type.Integer({
+      minimum: 1,
+      default: PAGE_DEFAULT,
+      description: `A page has at most ${limits.listEntriesMax} keys, also when more are asked for.`,
+    }),
+  ),
+  cursor: Type.Optional(Type.String()),
+};
 
 /** @throws EpoxyError badRequest */
 export function limitOf(given: string | undefined): number {
@@ -23,4 +35,10 @@ export function keyOfCursor(cursor: string): Key | null {
   if (bytes.toString("base64url") !== cursor || bytes.length > limits.keyBytesMax)
     throw expected("query.cursor", "the `cursor` of an earlier answer");
   return bytes.toString("latin1") as Key;
+}
+
+/** @throws EpoxyError badRequest */
+export function prefixOf(prefix = ""): string {
+  if (prefix.length > limits.keyBytesMax) throw expected("query.prefix", `at most ${limits.keyBytesMax} bytes`);
+  return prefix;
 }

@@ -1,0 +1,118 @@
+/** `DELETE /v1/kv`: deletes one page of the keys with a prefix. */
+import { createHash } from "node:crypto";
+import type { FastifyContextConfig, FastifyInstance } from "fastify";
+import { Type } from "typebox";
+import type { ListPage } from "../../proposals/api.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { limits } from "../../protocol/limits.ts";
+import type { Command, CommandResult, EntryOutcome, Key } from "../../protocol/types.ts";
+import { checkRight } from "../access/tokens.ts";
+import type { Admission } from "../http/admission.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { booleanOf, expected, parseQuery } from "../http/json.ts";
+import { timeoutOf } from "../http/request-headers.ts";
+import { traceOf } from "../telemetry/trace.ts";
+import { resultsOf, writeOf } from "./commands.ts";
+import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./pages.ts";
+import { answers, DeletedAnswer, ProposalHeaders } from "./schemas.ts";
+
+type Range = { readonly prefix: string; readonly after: Key | null; readonly limit: number };
+
+/** A command without effect. Its result in the idempotency record tells a retry that the first attempt reached the end of the prefix. */
+const END_MARKER: Command = { kind: "txn", checks: [], commands: [] };
+
+export function addDeletePrefixRoute(app: FastifyInstance, { replica, store, clock }: AppDeps, admission: Admission): void {
+  const idempotent = Type.Boolean({
+    default: false,
+    description: "Requires an Idempotency-Key. An older server, which would ignore the key, refuses this parameter and deletes nothing.",
+  });
+  const schema = {
+    tags: ["kv"],
+    summary: "Delete the keys with a prefix, one page at a time",
+    description:
+      "Deletes at most `limit` keys atomically, and returns their number. Repeat the request with the `cursor` of the response until that is null. Keys that are written meanwhile may stay. Send an Idempotency-Key if the request may be retried: without one, a delayed copy deletes the keys that exist when it arrives. The key applies to one `prefix`, `cursor` and `limit`, so all pages may share it.",
+    querystring: Type.Object({ prefix: Type.String({ minLength: 1 }), ...pageParameters, idempotent: Type.Optional(idempotent) }),
+    headers: ProposalHeaders,
+    response: answers({ 200: DeletedAnswer }),
+  };
+  const config: FastifyContextConfig = { scope: "write", checksKeys: true, cost: () => "shared" };
+  app.delete("/v1/kv", { config, schema, validatorCompiler: () => () => true }, async (request) => {
+    const { prefix, limit, cursor, ...query } = parseQuery(request.originalUrl, ["prefix", "limit", "cursor", "idempotent"]);
+    if (prefix === undefined || prefix === "") throw expected("query.prefix", "the first bytes of the keys to delete, at least one");
+    checkRight(request.rights, "write", prefixOf(prefix));
+    const range: Range = { prefix, after: keyOfCursor(cursor ?? ""), limit: Math.min(limitOf(limit), limits.commandsMax) };
+    const idempotencyKey = pageKeyOf(String(request.headers["idempotency-key"] ?? ""), range);
+    if (booleanOf(query.idempotent, "query.idempotent") && idempotencyKey === null)
+      throw expected("header Idempotency-Key", "given if query.idempotent is true");
+    const timeoutMs = timeoutOf(request.headers);
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const page = await admission.run(() => replica.list({ ...range, delimiter: "", read: "linearizable", timeoutMs }));
+    const { commands, next } = idempotencyKey === null ? { commands: deletesOf(page), next: page.next } : recordedDeletesOf(page);
+    if (commands.length === 0) return { deleted: 0, cursor: cursorOf(next) };
+
+    const input = { commands, idempotencyKey, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()), trace: traceOf(request.headers) };
+    const { instance, outcome } = await admission.run(() => replica.propose(input), { commands: commands.length });
+    request.instance = instance;
+    if (idempotencyKey === null || outcome.kind !== "idempotencyKeyReused")
+      return { deleted: countDeleted(resultsOf(outcome)), cursor: cursorOf(next) };
+    // A retry that listed other keys than the first attempt. Its commands were not executed.
+    const results = resultsOf(await firstOutcome(store, idempotencyKey));
+    const wasLast = results.at(-1)?.kind === END_MARKER.kind;
+    return { deleted: countDeleted(results), cursor: cursorOf(wasLast ? null : resumeAfter(page, range)) };
+  });
+}
+
+/**
+ * The idempotency key of one page, or null without a header. It covers the range, because the commands depend on the state and cannot
+ * identify the request. An hour at its start is kept: spec/KEYS.md rule 9.
+ */
+function pageKeyOf(header: string, { prefix, after, limit }: Range): string | null {
+  if (header === "") return null;
+  const hour = /^[1-9]\d{0,6}\t/.exec(header)?.[0] ?? "";
+  const hash = createHash("sha256").update(JSON.stringify([header, prefix, after, limit]));
+  return `${hour}prefix:${hash.digest("base64url")}`;
+}
+
+/** The conditions protect later writes from a proposal that is executed long after its timeout. */
+function deletesOf({ entries }: ListPage): Command[] {
+  return entries.map(({ key, version }) => writeOf(key, null, { kind: "version", version }, null));
+}
+
+/** Never empty: an empty page needs an idempotency record too, or a delayed copy of the request would delete newer keys. */
+function recordedDeletesOf(page: ListPage): { readonly commands: readonly Command[]; readonly next: Key | null } {
+  const deletes = deletesOf(page);
+  // A full page has no room for the marker, so one more page follows it.
+  const next = page.next ?? page.entries[limits.commandsMax - 1]?.key ?? null;
+  if (next === null) return { commands: [...deletes, END_MARKER], next };
+  return { commands: deletes.length > 0 ? deletes : [{ kind: "get", key: next }], next };
+}
+
+function countDeleted(results: readonly CommandResult[]): number {
+  return results.filter(({ kind }) => kind === "written").length;
+}
+
+/** @throws EpoxyError outcomeUnknown */
+async function firstOutcome(store: AppDeps["store"], key: string): Promise<EntryOutcome> {
+  const [row] = await store.read("row", [key]).catch(() => []);
+  if (row != null) return row.outcome;
+  throw new EpoxyError("outcomeUnknown", "an earlier attempt deleted this page, but its result cannot be read: retry the request");
+}
+
+/**
+ * The cursor for a retry, since the first attempt's cursor is not stored. It skips no key that the retry listed. It also differs from
+ * the request's cursor, so a client that uses one idempotency key for all pages makes progress.
+ */
+function resumeAfter({ entries, next }: ListPage, { after }: Range): Key | null {
+  const first = entries[0]?.key;
+  if (first === undefined) return next;
+  const before = predecessorOf(first);
+  // If no key can lie between the cursor and `first`, the first attempt has covered `first`.
+  return before === (after ?? "") ? first : before;
+}
+
+/** The largest possible key below `key`. */
+function predecessorOf(key: Key): Key {
+  const last = key.charCodeAt(key.length - 1);
+  const head = key.slice(0, -1);
+  return (last === 0 ? head : `${head}${String.fromCharCode(last - 1)}`.padEnd(limits.keyBytesMax, "\xff")) as Key;
+}
