@@ -20,7 +20,7 @@ export type Received = {
 
 /** What becomes of a request. */
 export type Progress = {
-  /** Asked when there is a connection. false: nothing is sent. */
+  /** Called when there is a connection, in the same tick as `begins`. false: nothing is sent. */
   isWanted(): boolean;
   begins(): void;
   answers(status: number, headers: Received["headers"]): void;

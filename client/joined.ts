@@ -25,15 +25,34 @@ type Line = {
 type Ended = (areAnswered: boolean) => void;
 
 /** These may be the answer of a proxy that has passed the requests on, or of a server to all of them. With another 4xx nothing was done. */
-const toAll = new Set([408, 421, 429]);
+const toAll = new Set([408, 421, 429, 499]);
 const noBytes = new Uint8Array(0);
 
 /** @returns a function to call when one of the requests was given up: it closes the connection if no other waits for an answer */
 export function sendJoined(agent: Agent, base: string, joined: readonly Joined[], ended: Ended): (cause: Error) => void {
-  const isWanted = () => joined.some(({ pending }) => !pending.isOver());
+  const waiting = () => joined.filter(({ pending }) => !pending.isOver());
+  let isSent = false;
+  let isReplaced = false;
   const endAll = (areAnswered: boolean, end: (pending: Joined["pending"]) => void) => {
+    if (isReplaced) return;
     ended(areAnswered);
     for (const { pending } of joined) end(pending);
+  };
+  /** A call that ended while the connection was opening has reported NothingHappened. A body that contains it must never be sent. */
+  const isWanted = (): boolean => {
+    if (isReplaced) return false;
+    const { length } = waiting();
+    if (isSent || length === 0 || length === joined.length) return length > 0;
+    isReplaced = true;
+    // Not from within the agent's callback.
+    queueMicrotask(() => {
+      if (waiting().length === 0) ended(true);
+      else giveUp = sendJoined(agent, base, waiting(), ended);
+    });
+    return false;
+  };
+  let giveUp = (cause: Error): void => {
+    if (waiting().length === 0) abort(cause);
   };
   const read = createReader(joined);
   const chunks: Uint8Array[] = [];
@@ -48,6 +67,7 @@ export function sendJoined(agent: Agent, base: string, joined: readonly Joined[]
   const abort = agent.dispatch(request, {
     isWanted,
     begins() {
+      isSent = true;
       for (const { pending } of joined) pending.begin();
     },
     answers(status, headers) {
@@ -66,11 +86,9 @@ export function sendJoined(agent: Agent, base: string, joined: readonly Joined[]
       const whole = { ...start, bytes: concatenate(chunks), ...(status < 300 ? { json: null } : {}) };
       return endAll(false, ({ resolve }) => resolve(isNothing ? null : whole));
     },
-    fails: (why, cause) => endAll(why !== "lost" || !isWanted(), ({ fail }) => fail(why, cause)),
+    fails: (why, cause) => endAll(why !== "lost" || waiting().length === 0, ({ fail }) => fail(why, cause)),
   });
-  return (cause) => {
-    if (!isWanted()) abort(cause);
-  };
+  return (cause) => giveUp(cause);
 }
 
 /** The request as a part of a joined one. */

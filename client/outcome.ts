@@ -52,6 +52,8 @@ const nothingProposed: ReadonlySet<string> = new Set([
   "coordinatorUnreachable",
   "storageFull",
 ] satisfies ErrorCode[]);
+/** Some proxies respond with these when they give up on a request that they have forwarded. Epoxy's own 408 has a code. */
+const proxyTimeouts: ReadonlySet<string> = new Set(["http408", "http499"]);
 
 export function outcomeOf<T>(answer: Answer, what: Call<T>): Outcome<T> {
   const isAnswer = answer.status < 300 || (answer.status === 404 && what.mayBeAbsent === true && isAbsence(answer));
@@ -105,7 +107,8 @@ export function refusal(answer: Answer, what: Pick<Call<unknown>, "effect" | "ne
   const { status, headers, endpoint } = answer;
   const { code, message, details, answer: said } = parseFailure(answer);
   const elsewhere = status < 400 && headers["location"] !== undefined ? ` and redirects to ${headers["location"]}: use that address` : "";
-  const isTooNew = what.newer !== undefined && (status === 400 || status === 404 || status === 405);
+  // Every server that sends Epoxy-Joins knows all these options, so it rejects the request for another reason.
+  const isTooNew = what.newer !== undefined && headers["epoxy-joins"] === undefined && (status === 400 || status === 404 || status === 405);
   const older = isTooNew ? `. If the server is older than this client, it does not know ${what.newer}: upgrade it` : "";
   const waitMs = retryAfterMs(headers);
   const failure: Failure = {
@@ -119,7 +122,8 @@ export function refusal(answer: Answer, what: Pick<Call<unknown>, "effect" | "ne
     details: waitMs === null ? details : { ...details, retryAfterMs: waitMs },
     answer: said,
   };
-  const isNothing = what.effect === "read" || status < 500 || nothingProposed.has(failure.code);
+  const isRejected = status < 500 && !proxyTimeouts.has(failure.code);
+  const isNothing = what.effect === "read" || isRejected || nothingProposed.has(failure.code);
   return isNothing ? new NothingHappened(failure) : new OutcomeUnknown(failure);
 }
 
@@ -144,8 +148,9 @@ export function unansweredError<T>(error: Unanswered, endpoint: string, what: Ca
       error.cause,
     );
   const { why, message } = error;
+  if (why === "closed" && error.isSent) return sent("closed", "this client was closed");
   if (why === "closed") return unsent("closed", "this client is closed, so nothing was sent: create a new client");
-  if (why === "unusable") return unsent("badRequest", `cannot send this request to ${endpoint}: ${message}`);
+  if (why === "unusable" && !error.isSent) return unsent("badRequest", `cannot send this request to ${endpoint}: ${message}`);
   if (why === "aborted") return error.isSent ? sent("aborted", message) : unsent("aborted", `${message}: nothing was sent`);
   if (!error.isSent) return unsent("unreachable", `cannot reach ${endpoint} (${message}): check the address, and the server there`);
   if (why === "late") return sent("timeout", `${message} from ${endpoint}`);

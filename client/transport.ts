@@ -32,6 +32,8 @@ export type Transport = Ports & {
 
 /** The server has this much less time than the client, so that it can still say what it knows. */
 const graceMs = 1_000;
+/** A healthy datacenter commits within about this time. A shorter timeout says nothing about its health. */
+const commitMsMax = 400;
 const unsettledMax = 10_000;
 const unknownPathMs = 60_000;
 const refusedThere = new Set([408, 421, 429, 503, 507]);
@@ -62,7 +64,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
       continue;
     }
     tried++;
-    endpoints.report(turn.url, "result" in outcome ? "ready" : healthAfter(outcome, what));
+    endpoints.report(turn.url, "result" in outcome ? "ready" : healthAfter(outcome, what, turn));
     const isAnswered = "result" in outcome || isVerdict(outcome);
     if (isAnswered) unsettled.delete(what.key);
     if ("result" in outcome) return outcome.result;
@@ -106,11 +108,13 @@ function remember(unsettled: Transport["unsettled"], key: string, outcome: Outco
 }
 
 /** The health of the endpoint after an error: whether the next request should go elsewhere. */
-function healthAfter<T>({ status, code, endpoint }: RequestError, { needs }: Call<T>): Health {
+function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effect }: Call<T>, turn: Turn): Health {
   if (code === "aborted") return "ready";
   // The request itself is not valid, and not the address. It could not be sent to another endpoint either.
   if (code === "badRequest" && /^https?:/i.test(endpoint) && URL.canParse(endpoint)) return "ready";
   if (status === null || isNotEpoxy(code) || isOfProxy(status, code) || code === otherClusterCode) return "away";
+  // A partitioned server accepts proposals for seconds before it notices. A short call would spend each of its retries there.
+  if (code === "outcomeUnknown" && effect !== "once" && turn.timeoutMs >= commitMsMax) return "localOnly";
   if (code !== "noQuorum" && code !== "notReady" && code !== "storageFull") return "ready";
   return needs === "local" ? "away" : "localOnly";
 }
