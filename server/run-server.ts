@@ -5,17 +5,17 @@ import { EpoxyError } from "../protocol/errors.ts";
 import { limits } from "../protocol/limits.ts";
 import { setCoordinator } from "../protocol/members.ts";
 import { type AppDeps, buildApp } from "./app.ts";
+import { bootstrap } from "./bootstrap.ts";
 import { systemClock, systemRandom } from "./clock.ts";
 import { changedSince, foreignData, refuseForeignData } from "./foreign-data.ts";
 import { closeGently } from "./http/closing.ts";
 import { listen, REQUEST_TIMEOUT_MS } from "./http/listen.ts";
-import { assemble, bounded, close, hostsOf, type Parts, temporalSettings, watchDurability } from "./parts.ts";
+import { assemble, bounded, close, hostsOf, type Parts, watchDurability } from "./parts.ts";
 import { buildPeerApp } from "./peers/port.ts";
 import { questionAnswerer } from "./routes/questions.ts";
 import { loadDesiredReplicas, type Settings } from "./settings/settings.ts";
 import { stopOnSignals } from "./stop-on-signals.ts";
 import { readFigures } from "./telemetry/figures.ts";
-import { refuseUnsetClock, refuseWrongClock } from "./temporal/second-clock.ts";
 
 const ENSURE_EVERY_MS = 2_000;
 const COMPARE_EVERY_MS = 2_000;
@@ -30,14 +30,14 @@ export async function runServer(settings: Settings, again = () => settings): Pro
   const stopping = stopOnSignals(log);
   const durability = watchDurability(parts, stopping.signal);
   await replica.start();
-  if (settings.bootstrap) {
-    if (replica.report().self === null) {
-      refuseUnsetClock(systemClock.wallMs());
-      await refuseWrongClock(temporalSettings(settings), systemClock, log);
-    }
-    await replica.bootstrap({ clusterName: settings.cluster, name: settings.name, peerUrl: settings.peerUrl, apiUrl: settings.apiUrl });
+  try {
+    if (settings.bootstrap) await bootstrap(parts);
+    refuseForeignData(parts);
+  } catch (error) {
+    stopping.abort();
+    await close(parts);
+    throw error;
   }
-  refuseForeignData(parts);
   const deps = appDepsOf(parts, durability);
   const publicApp = buildApp(deps);
   await listen(publicApp, { ...settings.apiListen, tls: liveSettings.apiTls }, "the API");

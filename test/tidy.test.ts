@@ -38,7 +38,7 @@ const order: Record<string, readonly string[]> = {
       " ",
     ),
   server:
-    `run-server.ts run-worker.ts foreign-data.ts parts.ts app.ts worker-app.ts routes console backup peers temporal redis settings http access
+    `run-server.ts run-worker.ts bootstrap.ts foreign-data.ts parts.ts app.ts worker-app.ts routes console backup peers temporal redis settings http access
     telemetry stop-on-signals.ts build-name.ts one-at-a-time.ts clock.ts`.split(/\s+/),
 };
 /** Files (or folders of them) where everything meets. */

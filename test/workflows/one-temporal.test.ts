@@ -5,6 +5,7 @@
 import "./one-temporal/second-clock.ts";
 import "./one-temporal/replica.ts";
 import "./one-temporal/names.ts";
+import "./one-temporal/bootstrap.ts";
 import "./one-temporal/coordinator.ts";
 import "./one-temporal/takeover.ts";
 import "./one-temporal/continue-as-new.ts";
