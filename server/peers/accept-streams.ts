@@ -36,6 +36,16 @@ type StreamsDeps = {
 /** The time that callers have to close their streams when this server stops. */
 const FAREWELL_MS = 500;
 
+/**
+ * Options for `http.createServer`. With them Node handles other upgrades as ordinary requests. Node 26 needs this, because it parses the
+ * body of an upgrade, which `answerWithoutUpgrade` expects raw. Versions before 22.21 and 24.9 ignore the option.
+ */
+export const upgradeOptions = { shouldUpgradeCallback: isStreamRequest };
+
+function isStreamRequest({ headers, url }: IncomingMessage): boolean {
+  return headers.upgrade === STREAM_PROTOCOL && url === STREAM_PATH;
+}
+
 export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
   /** With the function that says farewell on it. */
   const open = new Map<Socket, () => void>();
@@ -49,7 +59,7 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
 
   app.server.on("upgrade", (request: IncomingMessage, socket: Socket, head: Buffer) => {
     const { headers } = request;
-    if (headers.upgrade !== STREAM_PROTOCOL || request.url !== STREAM_PATH) return answerWithoutUpgrade(app, request, socket, head);
+    if (!isStreamRequest(request)) return answerWithoutUpgrade(app, request, socket, head);
     socket.on("error", () => {});
     try {
       const wallMs = deps.clock.wallMs();
@@ -145,7 +155,10 @@ function serveStream({ app, log, answer, nameRefusal, socket, key, version, head
   return farewell;
 }
 
-/** A server ignores upgrades that it does not know (RFC 9110, section 7.8). Node has parted with the request already, so it is put together again. */
+/**
+ * A server ignores upgrades that it does not know (RFC 9110, section 7.8). Only for versions of Node that ignore `upgradeOptions`: they
+ * have detached the parser already, so the request is serialized and parsed again.
+ */
 function answerWithoutUpgrade(app: FastifyInstance, { method, url, rawHeaders }: IncomingMessage, socket: Socket, head: Buffer): void {
   const lines = [`${method} ${url} HTTP/1.1`];
   for (let i = 0; i < rawHeaders.length; i += 2) {

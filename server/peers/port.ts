@@ -19,7 +19,7 @@ import { addLastAnswers } from "../http/closing.ts";
 import { addNotFound, asEpoxyError, createErrorHandler, errorBody, ignoreExpectations } from "../http/errors.ts";
 import { addBodyDrain } from "../http/leftover-bodies.ts";
 import { tracesOf } from "../telemetry/trace.ts";
-import { acceptStreams } from "./accept-streams.ts";
+import { acceptStreams, upgradeOptions } from "./accept-streams.ts";
 import { PEER_CONTENT_TYPE, peerPath, VERSIONS_HEADER } from "./paths.ts";
 import { addQuestionRoute, type QuestionDeps } from "./questions.ts";
 import { createUnprovenBodies } from "./unproven-bodies.ts";
@@ -53,7 +53,7 @@ export function buildPeerApp(deps: PeerAppDeps): FastifyInstance {
   const app = fastify({
     ...baseOptions(deps),
     bodyLimit: limits.peerMessageBytesMax,
-    http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false },
+    http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false, ...upgradeOptions },
     forceCloseConnections: "idle",
     return503OnClosing: false,
     exposeHeadRoutes: false,
