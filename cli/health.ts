@@ -5,6 +5,7 @@ import { foreign, jsonWith } from "../client/outcome.ts";
 import type { ClusterAnswer, Member } from "../client/types.ts";
 import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
+import { type Progress, type Stall, stallsOf } from "./stalls.ts";
 
 export type Health = {
   readonly id: number;
@@ -35,10 +36,13 @@ export type Health = {
   readonly untold: string | null;
   /** A refused reload, or certificates that fail the handshake test. Absent if there is none, or its build does not report them. */
   readonly settingsProblems?: readonly string[];
+  readonly stalls: readonly Stall[];
+  /** The permissions that its Redis user lacks, each as "what: remedy". It is ready despite them. */
+  readonly warnings?: readonly string[];
 };
 
 /** What a datacenter says of itself. Older builds say less. */
-type OwnView = {
+type OwnView = Progress & {
   readonly build?: string;
   readonly settingsProblems?: readonly string[];
   readonly processes?: readonly { readonly format: number }[];
@@ -51,6 +55,7 @@ type Told = { readonly id: number; readonly own: OwnView | null; readonly error:
 type Readiness = {
   readonly ready: boolean;
   readonly reasons?: readonly string[];
+  readonly warnings?: readonly string[];
   readonly id?: number | null;
   readonly status?: string;
   readonly epoch?: number;
@@ -103,6 +108,7 @@ function healthOf(
     hears,
     untold: told?.error ?? null,
     ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
+    stalls: stallsOf(told?.own ?? {}),
   };
   if (reached instanceof RequestError)
     return {
@@ -127,6 +133,7 @@ function healthOf(
     tlsHint: null,
     ready: mistaken === null && readiness.ready,
     problems: mistaken === null ? (readiness.reasons ?? []) : [mistaken],
+    ...(readiness.warnings === undefined ? {} : { warnings: readiness.warnings }),
     epoch: readiness.epoch ?? epoch,
     roundTripMs,
     clockAheadMs,

@@ -94,12 +94,22 @@ export type ReplicaReport = {
   readonly openInstances: number;
   /** How long the oldest undecided instance has been known to this process; 0 without any. */
   readonly oldestUndecidedMs: number;
+  /** The committed instance that has waited longest to execute here. */
+  readonly unexecuted: UnexecutedInstance | null;
+  /** Set from the freeze of this replica's epoch until it has activated the next one. */
+  readonly frozenEpoch: FrozenEpoch | null;
   /** Own instances that callers of this process wait for. */
   readonly inFlight: number;
 };
 
 /** An instance that is not decided here. The sweep recovers it when it is this replica's turn. */
 export type StuckInstance = { readonly id: InstanceId; readonly sinceMs: number; readonly recoveries: number };
+
+/** `sinceMs` counts from when this process first saw the instance committed. `cause` is null if it is not known. */
+export type UnexecutedInstance = { readonly id: InstanceId; readonly sinceMs: number; readonly cause: string | null };
+
+/** `sinceMs` counts from when this process first saw the epoch frozen. `cause` is null if it is not known. */
+export type FrozenEpoch = { readonly epoch: Epoch; readonly sinceMs: number; readonly cause: string | null };
 
 export type LearnPage = {
   /** Has no names of keys, because Temporal keeps it. */

@@ -16,6 +16,7 @@ import { endLeases } from "./leases/end-leases.ts";
 import { passTime } from "./leases/watch-time.ts";
 import { askToCopy } from "./membership/copy-again.ts";
 import { enterNewestEpoch } from "./membership/epoch-change.ts";
+import { noteFrozenEpoch } from "./membership/frozen.ts";
 import { loadMembers } from "./membership/members.ts";
 import { finishFrozenEpoch } from "./membership/reconfigure.ts";
 import { catchUp, syncRound } from "./recovery/catch-up.ts";
@@ -63,6 +64,7 @@ async function loop(ctx: Context, everyMs: number, name: string, step: () => Pro
 /** Reads identity, chain and members from the store, since another process of this replica may have changed them. */
 export async function readStore(ctx: Context): Promise<void> {
   await loadIdentity(ctx);
+  noteFrozenEpoch(ctx);
   if (ctx.known.replica !== null) await loadMembers(ctx);
 }
 

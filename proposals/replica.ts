@@ -30,10 +30,12 @@ import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { forgetProcess, processesHere } from "./core/processes.ts";
 import { quorumReachable } from "./core/reachable.ts";
 import { keepPrevious } from "./execution/previous.ts";
+import { oldestUnexecuted } from "./execution/unexecuted.ts";
 import { countedOf } from "./forgetting/count.ts";
 import { endLease, grantLease, lease, leaseKeys, leases, renewLease } from "./leases/leases.ts";
 import { readStore, startLoops, syncStep } from "./loops.ts";
 import { enterNewestEpoch } from "./membership/epoch-change.ts";
+import { frozenEpoch } from "./membership/frozen.ts";
 import { learnPage } from "./membership/learn.ts";
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
@@ -297,6 +299,8 @@ function report(ctx: Context): ReplicaReport {
     leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
     openInstances: open.count,
     oldestUndecidedMs: open.oldestUndecidedMs,
+    unexecuted: oldestUnexecuted(ctx),
+    frozenEpoch: frozenEpoch(ctx),
     inFlight: ctx.answers.size,
   };
 }

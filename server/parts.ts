@@ -84,6 +84,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     header: (to) => (replica as Replica).header(to),
     clock: systemClock,
     meter,
+    log,
     secrets: settings.peerSecrets,
     wan,
   });

@@ -6,8 +6,10 @@ import { RequestError } from "../../client/errors.ts";
 import type { ClusterAnswer, Member } from "../../client/types.ts";
 import { createDurabilityCheck } from "../../proposals/store/durability.ts";
 import { createMaxmemoryCheck } from "../../proposals/store/maxmemory.ts";
+import { checkPermissions } from "../../proposals/store/permissions.ts";
 import { askAsDefaultUser, askRedis } from "../../proposals/store/redis-probe.ts";
 import { explain } from "../../proposals/store/redis-trouble.ts";
+import { parseRedisUrl } from "../../proposals/store/redis-url.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
 import { certificateTroubles, dayOf } from "../../server/access/certificates.ts";
 import { variable } from "../../server/settings/sources.ts";
@@ -57,6 +59,12 @@ function finding(check: string, ok: boolean, found: string, cure: string): Findi
   return { check, ok, found, mend: ok ? null : cure };
 }
 
+/** @param problem in the form "what is wrong: what to do" */
+function failure(check: string, problem: string): Finding {
+  const [found = "", ...cure] = problem.split(": ");
+  return finding(check, false, found, cure.join(": "));
+}
+
 function checkNode(): Finding {
   return finding("Node.js", !isNodeTooOld(), process.versions.node, `install Node.js ${nodeWanted}`);
 }
@@ -68,8 +76,9 @@ async function checkCluster(context: Context<Options>): Promise<Finding[]> {
     // A ready voter hears from a quorum.
     const hasQuorum = members.some((each) => each.votes && hearsQuorum(each));
     return [
-      ...members.flatMap((each) => checkMember(each, cluster, hasQuorum)),
+      ...members.flatMap((each) => [...checkMember(each, cluster, hasQuorum), ...checkStalls(each)]),
       ...(await Promise.all(cluster.replicas.map(checkCertificate))).flat(),
+      ...members.flatMap(checkSettings),
       ...checkVersions(members),
       checkFormat(cluster, members),
       ...checkDeleted(cluster),
@@ -177,8 +186,19 @@ function checkMember(member: Health, { coordinator, reconfiguration }: ClusterAn
       secondsAhead === 0 ? "as here, to a second" : `${Math.abs(secondsAhead)} s ${secondsAhead > 0 ? "ahead of" : "behind"} here`,
       "synchronize both clocks by NTP: peers refuse each other if a clock is wrong",
     ),
+    ...(member.warnings ?? []).map((warning) => failure(`${name} Redis`, warning)),
     ...(member.status === "active" ? checkPeers(name, member) : []),
   ];
+}
+
+/** A server keeps serving with its previous settings and its open connections, so these faults would otherwise show at its next restart. */
+function checkSettings({ id, name, settingsProblems = [] }: Health): Finding[] {
+  const remedy = "correct its files before its next restart, and run `epoxy config check` there";
+  return settingsProblems.map((problem) => finding(`datacenter ${id} (${name}) settings`, false, problem, remedy));
+}
+
+function checkStalls({ id, name, stalls }: Health): Finding[] {
+  return stalls.map(({ kind, found, remedy }) => finding(`datacenter ${id} (${name}) ${kind}`, false, found, remedy));
 }
 
 function checkPeers(name: string, { hears, untold }: Health): Finding[] {
@@ -208,10 +228,7 @@ async function checkCertificate({ id, name, peerUrl }: Member): Promise<Finding[
   const check = `datacenter ${id} (${name}) certificate`;
   const troubles = certificateTroubles(certificate, peerUrl);
   if (troubles.length === 0) return [finding(check, true, `valid until ${dayOf(certificate.validTo)}`, "")];
-  return troubles.map((trouble) => {
-    const [found = "", ...cure] = trouble.split(": ");
-    return finding(check, false, found, cure.join(": "));
-  });
+  return troubles.map((trouble) => failure(check, trouble));
 }
 
 /** undefined: none is shown, or nothing answers, which is another finding. */
@@ -274,11 +291,10 @@ async function checkRedis(url: string): Promise<Finding[]> {
     const problems = await createDurabilityCheck((commands) => askAsDefaultUser(url, commands))(ask);
     const full = await createMaxmemoryCheck()(ask);
     if (full !== null) problems.push(full);
+    const missing = await checkPermissions(parseRedisUrl(url).username, ask, (commands) => askAsDefaultUser(url, commands));
+    problems.push(...missing.map(({ text }) => text));
     if (problems.length === 0) return [finding("Redis", true, "keeps what it acknowledges", "")];
-    return problems.map((problem) => {
-      const [found = "", ...cure] = problem.split(": ");
-      return finding("Redis", false, found, cure.join(": "));
-    });
+    return problems.map((problem) => failure("Redis", problem));
   } catch (error) {
     const { what, cure } = explain(error);
     return [finding("Redis", false, what, cure)];

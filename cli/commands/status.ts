@@ -24,6 +24,7 @@ export const status = withClient(async (context) => {
   } else {
     line(table(["id", "name", "status", "ready", "epoch", "ms", "api"], members.map(row)));
     for (const member of members) for (const problem of member.problems) note(`${member.name}: ${problem}`);
+    for (const member of members) for (const { found } of member.stalls) note(`${member.name}: ${found}`);
     note(
       `cluster ${cluster.name}, epoch ${cluster.epoch}, coordinator in ${cluster.coordinator}, ${readyVoters.length} of ${voters.length} voters ready`,
     );

@@ -37,6 +37,17 @@ groups:
         expr: max by (job) (epoxy_oldest_undecided_seconds) > 300
         labels: { severity: ticket }
         annotations: { summary: "an instance has been undecided for {{ $value }} seconds, and later instances wait for it" }
+      - alert: EpoxyExecutionStalled
+        # Without a quorum or Redis, EpoxyNoQuorum or EpoxyNotReady fires instead.
+        expr: epoxy_oldest_unexecuted_seconds > 60 and epoxy_quorum == 1 and epoxy_redis_writable == 1 unless on (instance) epoxy_temporal_reachable
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: "{{ $labels.instance }} has not executed a committed instance for {{ $value }} seconds" }
+      - alert: EpoxyEpochFrozen
+        expr: epoxy_epoch_frozen_seconds > 60 unless on (instance) epoxy_temporal_reachable
+        labels: { severity: page }
+        annotations:
+          { summary: "{{ $labels.instance }} has taken no writes for {{ $value }} seconds, because a change of voters does not finish" }
       - alert: EpoxyRecoveries
         expr: rate(epoxy_recoveries_total[5m]) > 5
         for: 10m

@@ -8,6 +8,7 @@ import type { Transaction } from "../ports.ts";
 import { commitEverywhere } from "./commit-everywhere.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execute.ts";
 import { observeSince } from "./latency.ts";
+import { noteExecutionFailed } from "./unexecuted.ts";
 
 /** Repeats the transaction for a moment while Redis is away. The voters' answers stay valid, and a recovery first waits for this owner. */
 export async function transactPatiently<T>(ctx: Context, step: (tx: Transaction) => T): Promise<T> {
@@ -51,10 +52,12 @@ async function commitHere(
   tell: (committed: { readonly value: Value; readonly deps: Deps }) => void = () => {},
 ): Promise<void> {
   const executeIt = executeInFewRuns(ctx, at.id);
-  const { reply, executed } = await transactPatiently(ctx, (tx): { reply: CommitStep["reply"]; executed: Executed | null } => {
+  const transaction = transactPatiently(ctx, (tx): { reply: CommitStep["reply"]; executed: Executed | null } => {
     const reply = take(tx, step(tx));
     return { reply, executed: reply.kind === "committed" ? executeIt(tx) : null };
   });
+  transaction.catch((error: unknown) => noteExecutionFailed(ctx, [at.id], error));
+  const { reply, executed } = await transaction;
   if (reply.kind !== "committed") return;
   ctx.meter.count("epoxy_commits_total", { path: reply.value === "nop" ? "nop" : path });
   observeSince(ctx, at.id, "epoxy_commit_seconds", { path });

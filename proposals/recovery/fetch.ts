@@ -17,6 +17,7 @@ import { perReplica } from "../core/per-replica.ts";
 import { undecided } from "../core/read-instances.ts";
 import { afterCommit, execute, executeBlockedOn, tryMany } from "../execution/execute.ts";
 import { shareOf, touchedBy } from "../execution/touched.ts";
+import { noteExecutionFailed } from "../execution/unexecuted.ts";
 import type { RecordRef } from "../ports.ts";
 
 /** How many instances the first page of a peer asks for: each may have the largest size. */
@@ -186,7 +187,7 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
     const touched = firstTouched(ordered);
     const batch = ordered.splice(0, touched.length);
     const ids = batch.map(({ id }) => id);
-    const { results, written } = await ctx.store.transact((tx) => {
+    const transaction = ctx.store.transact((tx) => {
       tx.need(() => touched.flat());
       let written = 0;
       for (const instance of batch) {
@@ -196,6 +197,8 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
       }
       return { results: tryMany(ctx, tx, ids), written };
     });
+    transaction.catch((error: unknown) => noteExecutionFailed(ctx, ids, error));
+    const { results, written } = await transaction;
     news += written;
     await afterCommit(ctx, results);
     const rest = ids.slice(results.length);

@@ -11,6 +11,7 @@ import { allOpen, barred, type Context, currentLink, isCopying, suspected } from
 import { perReplica } from "../core/per-replica.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
+import { noteCommitted, noteExecutionFailed } from "../execution/unexecuted.ts";
 import { highestKnown } from "./catch-up.ts";
 import { canBeFetched, fetchingOf } from "./fetch.ts";
 import { recover } from "./recover.ts";
@@ -65,11 +66,17 @@ export async function sweep(ctx: Context): Promise<void> {
   for (const id of ctx.ballotsSeen.keys()) if (!undecided.has(id) && !ctx.recovering.has(id)) ctx.ballotsSeen.delete(id);
   for (const waiting of [ctx.blocked.floors, later, fetchingOf(ctx).lacking])
     for (const id of waiting.keys()) if (ctx.executed.has(id)) waiting.delete(id);
+  noteCommitted(ctx, [...unknown.filter((id) => !undecided.has(id)), ...nextExecutedByPeers(ctx)]);
   recoverDue(ctx, [...undecided]);
-  // Another process may have committed or executed these blockers. This process is not told of that.
-  await executeBlockedOn(ctx, ...[...ctx.blocked.on.keys()].filter((id) => !undecided.has(id)));
-  const free = ready.filter((id) => !ctx.blocked.by.has(id));
-  await execute(ctx, free, limits.executeBatchMax);
+  try {
+    // Another process may have committed or executed these blockers. This process is not told of that.
+    await executeBlockedOn(ctx, ...[...ctx.blocked.on.keys()].filter((id) => !undecided.has(id)));
+    const free = ready.filter((id) => !ctx.blocked.by.has(id));
+    await execute(ctx, free, limits.executeBatchMax);
+  } catch (error) {
+    noteExecutionFailed(ctx, ready, error);
+    throw error;
+  }
 }
 
 /** The answer of `Replica.stuck`. */
@@ -122,6 +129,15 @@ function mayRecover(ctx: Context): boolean {
   const sinceMs = ctx.clock.monotonicMs() - limits.suspectMs;
   const telling = voters.filter((id) => id === self || (!suspected(ctx, id) && (ctx.health.get(id)?.syncMs ?? -Infinity) >= sinceMs));
   return telling.length >= thresholds(voters.length).slow;
+}
+
+/** In each column, the next instance to execute here if a peer has executed it. It is committed, even if it has no record here. */
+function nextExecutedByPeers(ctx: Context): InstanceId[] {
+  const executed = ctx.executed.frontier();
+  return highestKnown(ctx).flatMap(([replica, top]) => {
+    const next = frontierSlot(executed, replica) + 1;
+    return next <= top ? [instanceId(replica, next as Slot)] : [];
+  });
 }
 
 function noteColumns(ctx: Context, open: readonly InstanceId[]): void {

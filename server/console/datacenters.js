@@ -95,7 +95,7 @@ export function showSummary(cluster, members) {
 }
 
 export function showChange(members) {
-  // Every datacenter that uses the coordinator's Temporal has the same state.
+  // Usually only the coordinator's datacenter reports it. Any others that do have the same state.
   const change = members.map(({ own }) => own?.reconfiguration ?? null).find((each) => each !== null) ?? null;
   const [place, link, phases, progress] = [at("change"), at("workflow"), at("phases"), at("progress")];
   phases.hidden = change === null || change.phase === "settled";

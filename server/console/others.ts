@@ -3,7 +3,7 @@
  * goes with them: anyone who can change the list of members would get it.
  */
 import { Agent, type Dispatcher } from "undici";
-import type { Replica } from "../../proposals/api.ts";
+import type { FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
 import { type Clock, PeerRefused } from "../../proposals/ports.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Member } from "../../protocol/types.ts";
@@ -46,7 +46,11 @@ export type OwnView = {
   readonly atMs: number;
   readonly figures: Figures;
   readonly stuck: readonly { readonly instance: string; readonly sinceMs: number; readonly recoveries: number }[];
-  /** From the coordinator's workflow. Only datacenters that use the same Temporal have it. */
+  /** The committed instance that has waited longest to execute. Older builds do not report it. */
+  readonly unexecuted?: (Omit<UnexecutedInstance, "id"> & { readonly instance: string }) | null;
+  /** Older builds do not report it. */
+  readonly frozenEpoch?: FrozenEpoch | null;
+  /** From the coordinator's workflow. Only datacenters that use the same Temporal have it, and in an overview usually only one of them. */
   readonly reconfiguration: ReconfigurationView | null;
 };
 
@@ -54,9 +58,9 @@ export type OwnView = {
 export type Place = Pick<Member, "id" | "peerUrl" | "apiUrl">;
 
 export type Others = {
-  /** An answer of the last 800 ms is shared by all callers. */
+  /** For an overview. An answer of the last 800 ms is shared by all callers, and only the coordinator's datacenter queries Temporal. */
   viewAt(place: Place): Promise<OwnView>;
-  /** The same, but the answer is never older than the call. */
+  /** The answer is never older than the call. */
   viewNow(place: Place): Promise<OwnView>;
   /** @throws PeerRefused with the code notFound if the instance is not in its log */
   instanceAt(place: Place, name: string): Promise<object>;
@@ -73,7 +77,7 @@ type Deps = {
   readonly peerSecrets: readonly Secret[];
   readonly connectPeer: ConnectPeer;
 };
-type Ask = (place: Place, path: string) => Promise<object>;
+type Ask = (place: Place, path: string, options?: Pick<Question, "forOverview">) => Promise<object>;
 
 /** Each server is asked once in this time, however many callers there are. */
 const FRESH_MS = 800;
@@ -98,7 +102,7 @@ export function createOthers(deps: Deps): Others {
       const known = asked.get(nameOf(place));
       const nowMs = deps.clock.monotonicMs();
       if (known !== undefined && nowMs - known.atMs < FRESH_MS) return known.answer;
-      const answer = viewOf(ask, place);
+      const answer = viewOf(ask, place, { forOverview: true });
       // Without this an error would be an unhandled rejection if no caller awaits the promise.
       answer.catch(() => undefined);
       asked.set(nameOf(place), { atMs: nowMs, answer });
@@ -126,18 +130,18 @@ function nameOf({ id, peerUrl, apiUrl }: Place): string {
   return `${id} ${peerUrl} ${apiUrl}`;
 }
 
-async function viewOf(ask: Ask, place: Place): Promise<OwnView> {
-  const own = (await ask(place, OWN_PATH)) as Partial<OwnView>;
+async function viewOf(ask: Ask, place: Place, options: Pick<Question, "forOverview"> = {}): Promise<OwnView> {
+  const own = (await ask(place, OWN_PATH, options)) as Partial<OwnView>;
   if (own.figures === undefined || own.peers === undefined) throw new Error(`${place.peerUrl} gave an answer that is not Epoxy's`);
   return own as OwnView;
 }
 
 function createAsk({ clock, replica, peerSecrets: secrets }: Deps, agent: Agent): Ask {
-  return async (place, path) => {
+  return async (place, path, options) => {
     const signal = AbortSignal.timeout(ANSWER_MS);
     const { clusterId, from, to, incarnation } = replica.header(place.id);
     const sender = { clusterId, from, to, incarnation };
-    const body = Buffer.from(JSON.stringify({ sender, path } satisfies Question));
+    const body = Buffer.from(JSON.stringify({ sender, path, ...options } satisfies Question));
     const signed = signPeerRequest({ secrets, path: QUESTION_PATH, sender, wallMs: clock.wallMs(), body });
     const headers = { "content-type": "application/json", ...signed };
     try {

@@ -1,5 +1,6 @@
 /** What people want to see of all datacenters at once. They ask one server, and that server asks the other datacenters. */
 import type { Others, OwnView, Place } from "./others.ts";
+import type { GetReconfiguration } from "./recent-reconfiguration.ts";
 
 export type Overview = {
   readonly cluster: object;
@@ -12,11 +13,12 @@ type InstanceAt = {
   readonly error: { readonly code: string; readonly message: string } | null;
 };
 
-type Asking = { readonly self: number | null; readonly own: () => Promise<OwnView>; readonly others: Others };
+export type OverviewPart = { readonly own: () => Promise<OwnView>; readonly reconfiguration: GetReconfiguration };
+type Asking = OverviewPart & { readonly self: number | null; readonly others: Others };
 
 export async function overview(
-  cluster: object & { readonly clusterId: string | null; readonly replicas: readonly Place[] },
-  { self, own, others }: Asking,
+  cluster: object & { readonly clusterId: string | null; readonly coordinator: number | null; readonly replicas: readonly Place[] },
+  { self, own, reconfiguration, others }: Asking,
 ): Promise<Overview> {
   others.keepOnly(cluster.replicas);
   const views = cluster.replicas.map(async (place) => {
@@ -32,7 +34,12 @@ export async function overview(
       return { id, own: null, error: whyNot(error) };
     }
   });
-  return { cluster, datacenters: await Promise.all(views) };
+  const datacenters = await Promise.all(views);
+  const here = datacenters.find(({ id }) => id === self);
+  // The coordinator's server may be down while its worker still answers through a shared Temporal.
+  const isCoordinatorDown = datacenters.some(({ id, own }) => id === cluster.coordinator && own === null);
+  if (isCoordinatorDown && here?.own != null) here.own = { ...here.own, reconfiguration: await reconfiguration() };
+  return { cluster, datacenters };
 }
 
 /** One instance as each datacenter has it. */

@@ -1,7 +1,9 @@
 /** Sends requests to the other datacenters. Requests of one moment to the same peer share a message, and each has its own time limit. */
 import { Pool } from "undici";
+import { about } from "../../proposals/core/log-subject.ts";
 import {
   type Clock,
+  type Logger,
   type Meter,
   type PeerAnswer,
   PeerRefused,
@@ -21,6 +23,8 @@ import { traceHeaders } from "../telemetry/trace.ts";
 import type { ConnectPeer } from "./connect.ts";
 import { commonVersion, PEER_CONTENT_TYPE, peerPath } from "./paths.ts";
 import { type Posted, post } from "./post.ts";
+import { reasonOf } from "./reasons.ts";
+import { createStreamWarning, type StreamWarning } from "./stream-warning.ts";
 import { createStreams, type Stream, type Streams } from "./streams.ts";
 import type { WanDelays } from "./wan.ts";
 import { isSlow, requestWeight, STREAM_WEIGHT_MAX } from "./weights.ts";
@@ -30,6 +34,8 @@ export type HttpPeersDeps = {
   readonly header: (to: ReplicaId | 0) => RequestHeader;
   readonly clock: Clock;
   readonly meter: Meter;
+  /** For the warning that a peer takes no stream. */
+  readonly log?: Logger;
   readonly secrets: readonly Secret[];
   /** null: no artificial delays. */
   readonly wan: WanDelays | null;
@@ -66,6 +72,7 @@ type PeerConnection = {
   readonly basePath: string;
   /** null for an address that is no member's: it gets too few messages. */
   readonly streams: Streams | null;
+  readonly streamWarning: StreamWarning | null;
   version: number;
   queue: Pending[];
   /** Messages under way with requests from the queue. */
@@ -156,14 +163,17 @@ function openLink(url: string, to: ReplicaId | 0, deps: HttpPeersDeps, hasStream
       bodyTimeout: 0,
       maxResponseSize: REPLY_BYTES_MAX,
     });
+  const streamWarning =
+    deps.log === undefined || to === 0 ? null : createStreamWarning(about(deps.log, { peer: to }), describe({ to, url }));
   // Streams have a pool of their own: an upgrade would take the connection on which the next message could go at once.
-  const openStreams = () => createStreams({ ...deps, pool: openPool(), basePath, answerBytesMax: REPLY_BYTES_MAX });
+  const openStreams = () => createStreams({ ...deps, pool: openPool(), basePath, answerBytesMax: REPLY_BYTES_MAX, warning: streamWarning });
   return {
     url,
     to,
     pool: openPool(),
     basePath,
     streams: hasStreams ? openStreams() : null,
+    streamWarning,
     version: LATEST_VERSION,
     queue: [],
     shared: 0,
@@ -266,12 +276,14 @@ async function deliver(deps: HttpPeersDeps, link: PeerConnection, batch: readonl
       throw new PeerUnreachable(`${describe(link)} gave ${envelope.replies.length} answers to ${batch.length} requests`);
     deps.meter.observe("epoxy_peer_round_trip_seconds", (deps.clock.monotonicMs() - startMs) / 1000, { peer });
     deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: "answered" });
+    link.streamWarning?.delivered(true);
     for (const [i, pending] of batch.entries()) {
       const reply = envelope.replies[i];
       if (reply !== undefined) pending.resolve({ header: envelope.header, reply });
     }
   } catch (error) {
     deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: error instanceof PeerRefused ? "refused" : "unreachable" });
+    link.streamWarning?.delivered(false);
     // A bug of ours must not look like a broken connection.
     const unreachable =
       error instanceof PeerUnreachable || error instanceof InvariantViolation
@@ -290,6 +302,7 @@ async function exchange(deps: HttpPeersDeps, link: PeerConnection, batch: readon
     if (body.byteLength > limits.peerMessageBytesMax)
       throw new PeerUnreachable(`a message of ${body.byteLength} bytes is too large for ${describe(link)}`);
     const peer = String(link.to);
+    deps.meter.count("epoxy_peer_transport_total", { peer, via: stream === null ? "post" : "stream" });
     deps.meter.count("epoxy_peer_bytes_total", { peer, direction: "sent" }, body.byteLength);
     const answer = await ask(deps, link, batch, { version, header, body, stream });
     deps.meter.count("epoxy_peer_bytes_total", { peer, direction: "received" }, answer.body.byteLength);
@@ -349,37 +362,6 @@ function refusalOf(link: PeerConnection, answer: Posted): { readonly error: Peer
   return { error: new PeerRefused(answer.status, code, `${describe(link)} refused: ${message}`), versions };
 }
 
-function describe(link: PeerConnection): string {
+function describe(link: Pick<PeerConnection, "to" | "url">): string {
   return link.to === 0 ? `the peer at ${link.url}` : `replica ${link.to} at ${link.url}`;
-}
-
-function reasonOf(error: unknown): string {
-  const { code = "", message = String(error) } = error as { code?: string; message?: string };
-  switch (code) {
-    case "ECONNREFUSED":
-      return "connection refused: nothing listens there";
-    case "ECONNRESET":
-    case "UND_ERR_SOCKET":
-    case "EPIPE":
-      return "the connection broke";
-    case "ENOTFOUND":
-    case "EAI_AGAIN":
-      return "its host name is not known";
-    case "UND_ERR_CONNECT_TIMEOUT":
-    case "ETIMEDOUT":
-    case "EHOSTUNREACH":
-    case "ENETUNREACH":
-      return "no connection could be made";
-    case "ERR_TLS_CERT_ALTNAME_INVALID":
-      return "its certificate is for other names than the one in this URL: renew it there, or change the URL";
-    case "CERT_HAS_EXPIRED":
-      return "its certificate has expired: renew it there";
-    case "UNABLE_TO_VERIFY_LEAF_SIGNATURE":
-    case "UNABLE_TO_GET_ISSUER_CERT_LOCALLY":
-    case "SELF_SIGNED_CERT_IN_CHAIN":
-    case "DEPTH_ZERO_SELF_SIGNED_CERT":
-      return "the authority of its certificate is not trusted here: give it in peer-tls-ca, or in NODE_EXTRA_CA_CERTS";
-    default:
-      return message;
-  }
 }

@@ -11,7 +11,12 @@ import type { Secret } from "../access/secret.ts";
 import { sendError } from "../http/errors.ts";
 import { QUESTION_PATH } from "./paths.ts";
 
-export type Question = { readonly sender: Sender; readonly path: string };
+export type Question = {
+  readonly sender: Sender;
+  readonly path: string;
+  /** The sender asks every datacenter, so it needs the coordinator's state from only one, and accepts a cached one. Older builds ignore this. */
+  readonly forOverview?: true;
+};
 
 export type QuestionDeps = {
   readonly clock: Pick<Clock, "wallMs">;

@@ -12,6 +12,8 @@ import { traceText } from "../telemetry/trace.ts";
 import { FAREWELL, GREETING, openFrames, REQUEST } from "./frames.ts";
 import { commonVersion, NONCE_HEADER, STREAM_PATH, STREAM_PROTOCOL, VERSIONS_HEADER } from "./paths.ts";
 import type { Posted } from "./post.ts";
+import { reasonOf } from "./reasons.ts";
+import type { StreamWarning } from "./stream-warning.ts";
 
 type StreamDeps = {
   readonly clock: Clock;
@@ -19,6 +21,7 @@ type StreamDeps = {
   readonly pool: Pool;
   readonly basePath: string;
   readonly answerBytesMax: number;
+  readonly warning: StreamWarning | null;
 };
 type Message = { readonly body: Uint8Array; readonly traces: ReadonlySet<string>; readonly deadlineMs: number };
 export type Stream = {
@@ -53,7 +56,7 @@ const UNSENT_BYTES_MAX = 256 * 1024;
 const STREAMS_MAX = limits.peerEnvelopesMax / WAITING_MAX;
 
 export function createStreams(deps: StreamDeps): Streams {
-  const { clock, pool, basePath, secrets } = deps;
+  const { clock, pool, basePath, secrets, warning } = deps;
   const connections = new Set<Duplex>();
   let open: readonly OpenStream[] = [];
   let isOpening = false;
@@ -95,10 +98,12 @@ export function createStreams(deps: StreamDeps): Streams {
       const opened = openStream({ ...deps, socket, key, version, sender, onClose });
       if (version === 0 || pool.destroyed) socket.destroy();
       const next = await opened;
-      if (next === null) return;
+      if (next === null) return warning?.failedToOpen("the connection was upgraded, but no frame came back");
+      warning?.opened();
       leaveOld();
       open = [...open, next];
-    } catch {
+    } catch (error) {
+      warning?.failedToOpen(reasonOf(error));
       pause();
     } finally {
       isOpening = false;

@@ -6,7 +6,8 @@ import { instanceName } from "../../protocol/ids.ts";
 import { keyView } from "../console/key-view.ts";
 import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
-import { instanceEverywhere, overview } from "../console/overview.ts";
+import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
+import { cacheSettled, type GetReconfiguration } from "../console/recent-reconfiguration.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 import { clusterView } from "./cluster.ts";
@@ -37,12 +38,12 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     const body = readFileSync(new URL(`../console/${file}`, import.meta.url), "utf8");
     app.get(path, { schema: { hide: true } }, async (_request, reply) => reply.headers(HEADERS).type(type).send(body));
   }
-  const own = () => ownView(deps);
+  const overviewPart = createOverviewPart(deps);
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
-  app.get(OWN_PATH, read, own);
+  app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();
-    return overview(clusterView(report, null), { self: report.self, own, others });
+    return overview(clusterView(report, null), { self: report.self, ...overviewPart, others });
   });
   app.get<{ Params: { name: string } }>("/console/instances/:name", read, async ({ params: { name } }) => {
     instanceIdOf(name);
@@ -56,11 +57,25 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   });
 }
 
-export async function ownView(deps: AppDeps): Promise<OwnView & { readonly settingsProblems: readonly string[] }> {
+/** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */
+export function createOverviewPart(deps: AppDeps): OverviewPart {
+  const reconfiguration = cacheSettled(deps, () => reconfigurationSoon(deps));
+  const own = () => {
+    const { self, members } = deps.replica.report();
+    return ownView(deps, members?.coordinator === self ? reconfiguration : async () => null);
+  };
+  return { own, reconfiguration };
+}
+
+export async function ownView(
+  deps: AppDeps,
+  getReconfiguration: GetReconfiguration = () => reconfigurationSoon(deps),
+): Promise<OwnView & { readonly settingsProblems: readonly string[] }> {
   const { replica } = deps;
   const report = replica.report();
   const atMs = deps.clock.monotonicMs();
-  const [figures, reconfiguration] = await Promise.all([deps.figures(), reconfigurationSoon(deps)]);
+  const [figures, reconfiguration] = await Promise.all([deps.figures(), getReconfiguration()]);
+  const { unexecuted, frozenEpoch } = report;
   return {
     clusterId: report.clusterId,
     id: report.self,
@@ -79,6 +94,8 @@ export async function ownView(deps: AppDeps): Promise<OwnView & { readonly setti
       .stuck(STUCK_AFTER_MS)
       .slice(0, STUCK_MAX)
       .map(({ id, sinceMs, recoveries }) => ({ instance: instanceName(id), sinceMs, recoveries })),
+    unexecuted: unexecuted && { instance: instanceName(unexecuted.id), sinceMs: unexecuted.sinceMs, cause: unexecuted.cause },
+    frozenEpoch,
     reconfiguration,
   };
 }

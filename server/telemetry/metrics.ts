@@ -71,6 +71,11 @@ export const METRICS = {
     help: "Messages sent to peers. Each has one or more requests.",
     labels: ["peer", "outcome"],
   },
+  epoxy_peer_transport_total: {
+    type: "counter",
+    help: "Messages sent to peers, by transport. Large messages are always posted; the others only while no stream is open.",
+    labels: ["peer", "via"],
+  },
   epoxy_peer_envelope_requests: { type: "histogram", help: "Requests in one message to a peer.", labels: [], buckets: COUNTS },
   epoxy_peer_bytes_total: {
     type: "counter",
@@ -166,6 +171,16 @@ function registerGauges(registry: Registry, report: () => ReplicaReport | null, 
     "epoxy_oldest_undecided_seconds",
     "Time since this replica first heard of its oldest undecided instance. 0 without any.",
     (r) => r.oldestUndecidedMs / 1000,
+  );
+  gauge(
+    "epoxy_oldest_unexecuted_seconds",
+    "Time since this process first saw the oldest committed instance that is not executed here. 0 without any.",
+    (r) => (r.unexecuted?.sinceMs ?? 0) / 1000,
+  );
+  gauge(
+    "epoxy_epoch_frozen_seconds",
+    "Time since this process saw its epoch frozen for a change of voters. The replica takes no writes meanwhile. 0 while it is not frozen.",
+    (r) => (r.frozenEpoch?.sinceMs ?? 0) / 1000,
   );
   gauge("epoxy_in_flight_instances", "Instances of this process whose callers wait for the result.", (r) => r.inFlight);
   gauge(

@@ -98,6 +98,26 @@ const states: readonly { readonly name: string; readonly change: (all: Series) =
     },
     alerts: ["EpoxyInstancesStuck"],
   },
+  {
+    name: "a committed instance waits for a quorum",
+    change: (all) => set(all, "server-1", { epoxy_quorum: stays(0), epoxy_oldest_unexecuted_seconds: grows(15) }),
+    alerts: ["EpoxyNoQuorum server-1"],
+  },
+  {
+    name: "a committed instance does not execute",
+    change: (all) => set(all, "server-2", { epoxy_oldest_unexecuted_seconds: grows(15) }),
+    alerts: ["EpoxyExecutionStalled server-2"],
+  },
+  {
+    name: "an epoch stays frozen",
+    change: (all) => inThree(all, { epoxy_epoch_frozen_seconds: grows(15) }),
+    alerts: ["EpoxyEpochFrozen server-3"],
+  },
+  {
+    name: "instances execute and epochs end within seconds",
+    change: (all) => inThree(all, { epoxy_epoch_frozen_seconds: stays(6), epoxy_oldest_unexecuted_seconds: stays(6) }),
+    alerts: [],
+  },
   ...(
     [
       ["EpoxyRecoveries", "epoxy_recoveries_total", 150],

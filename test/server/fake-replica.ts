@@ -57,6 +57,8 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
     problems: [],
     openInstances: 0,
     oldestUndecidedMs: 0,
+    unexecuted: null,
+    frozenEpoch: null,
     inFlight: 0,
     ...change,
   };
