@@ -6,6 +6,7 @@ import { createOwnCluster } from "./cluster-id.ts";
 import { type Ask, createCommands } from "./commands.ts";
 import { createElections } from "./elections.ts";
 import { createEndpoints } from "./endpoints.ts";
+import { closeGraceMs, createHoldings } from "./holdings.ts";
 import type { Ports } from "./http.ts";
 import { createJoiner } from "./joiner.ts";
 import { createKeys } from "./keys.ts";
@@ -66,14 +67,23 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
   const ask: Ask = (what) => call(transport, what);
   const commands = createCommands(ask);
   const { look, ...keys } = createKeys(ask);
-  const leases = createLeases(ask, closing.signal, transport.timeoutMs, runtime);
+  const releasing = releasingTransport(transport, ports);
+  const askToRelease: Ask = (what) => call(closing.signal.aborted ? releasing : transport, what);
+  const { keepLease, ...leases } = createLeases({
+    ask,
+    askToRelease,
+    closed: closing.signal,
+    timeoutDefaultMs: transport.timeoutMs,
+    runtime,
+  });
+  const holdings = createHoldings(transport, look);
   return {
     ...commands,
     ...keys,
     update: createUpdate({ look, ...keys }, transport.timeoutMs, runtime),
     ...createReservations({ look, ...commands }, { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length }, runtime),
     ...leases,
-    ...createElections({ look, ...commands, ...leases, watch: (given) => watch(transport, given) }, runtime),
+    ...createElections({ transport, holdings, keepLease, look, checkAndSet: commands.checkAndSet }),
     ...createAdministration(ask, endpoints),
     ...createLists(ask),
     /**
@@ -90,13 +100,27 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
       return watch(transport, given);
     },
     cache: createCaches(transport),
-    /** Ends every watch, and waits until the open requests are answered or their time is over. The client cannot be used afterwards. */
+    /**
+     * Ends every watch, releases locks and offices, and waits until the requests in flight are answered or time out. A lock is released
+     * only if its work returns within 5 s. Leases from `lease()` are left to expire. The client cannot be used afterwards.
+     */
     async close(): Promise<void> {
       if (closing.signal.aborted) return;
       closing.abort();
       transport.endpoints.close();
-      await Promise.all([...transport.joiners.values()].map((joiner) => joiner.close()));
+      await Promise.all([closeJoiners(transport), holdings.close().then(() => closeJoiners(releasing))]);
       await agent.close();
     },
   };
+}
+
+/** Carries the releases of locks while the client closes and refuses all other calls. It tries each endpoint once, to keep `close` short. */
+function releasingTransport(transport: Transport, ports: Ports): Transport {
+  const urls = [...transport.joiners.keys()];
+  const joiners = new Map(urls.map((url) => [url, createJoiner(ports, url)]));
+  return { ...transport, joiners, triesMax: urls.length, timeoutMs: Math.min(transport.timeoutMs, closeGraceMs) };
+}
+
+async function closeJoiners({ joiners }: Transport): Promise<void> {
+  await Promise.all([...joiners.values()].map((joiner) => joiner.close()));
 }

@@ -3,14 +3,15 @@ import { assembleClient, type ClientOptions, checkClientOptions } from "./assemb
 import { systemRuntime } from "./runtime.ts";
 import { createAgent } from "./undici-agent.ts";
 
+export type { ElectOptions } from "./acquire.ts";
 export type { ClientOptions } from "./assemble.ts";
 export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./bytes.ts";
 export type { Cache, CacheOptions } from "./cache.ts";
 export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./commands.ts";
-export type { ElectOptions, Holding } from "./elections.ts";
 export { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
+export type { Holding } from "./holdings.ts";
 export type { Condition, ReadOptions } from "./keys.ts";
-export type { Lease, LeaseOptions } from "./leases.ts";
+export type { Lease, LeaseOptions, LossReason } from "./leases.ts";
 export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
 export type { Reservation, ReserveOptions } from "./reservations.ts";
 export type * from "./types.ts";

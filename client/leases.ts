@@ -1,6 +1,6 @@
 /** Leases that renew themselves. What their holder may believe, and for how long: spec/LEASES.md step 7. */
 
-import { percentEncode } from "./bytes.ts";
+import { kindOf, percentEncode } from "./bytes.ts";
 import { type Ask, type CallOptions, callNames, callOptionsOf, jsonBody, keyed } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
 import { checkOptions, type Names } from "./options.ts";
@@ -17,13 +17,30 @@ export type Lease = {
   readonly ttlMs: number;
   /** The fencing token of a key with this lease is this plus the version of the key. */
   readonly tokenBase: number;
-  /** Whether the lease certainly lasts at this moment, by the clocks of this machine. */
+  /**
+   * True until 98% of the TTL has passed since the last successful renewal was sent. The margin covers clock drift. Once false, it stays
+   * false.
+   */
   isSure(): boolean;
-  /** Aborted a tenth of `ttlMs` before the lease is no longer sure, and when it has ended: stop what relies on it. */
+  /** Aborted a tenth of `ttlMs` before the lease is no longer sure, and when it has ended. Its `reason` is a `LossReason`. */
   readonly signal: AbortSignal;
-  /** Ends the lease. Its keys are gone when this resolves. If it fails, they go within `ttlMs` and some seconds. */
+  /**
+   * Ends the lease. Its keys are gone when this resolves. If it fails, they go within `ttlMs` and some seconds.
+   * @throws NothingHappened, OutcomeUnknown
+   */
   end(options?: CallOptions): Promise<void>;
 };
+/** The `reason` of a lease's or a lock's signal. It is an AbortError, as `fetch` and other consumers of a signal expect. */
+export type LossReason = Error & {
+  readonly name: "AbortError";
+  /**
+   * `ended`, `closed`: this program called `end()` or `close()`. `expiring`: renewals failed or came too late, and `cause` has the last
+   * error, if any. `revoked`: the cluster no longer has the lease. `deleted`, `replaced`: another write took the key of a lock.
+   */
+  readonly why: "ended" | "closed" | "expiring" | "revoked" | "deleted" | "replaced";
+};
+/** A lease with the control that locks need: `lose` invalidates it locally and stops its renewals. */
+export type KeptLease = { readonly lease: Lease; lose(why: LossReason["why"], message: string): void };
 type Granted = Pick<Lease, "id" | "ttlMs" | "tokenBase">;
 
 export const leaseNames: Names<LeaseOptions> = { ...callNames, ttlMs: true };
@@ -32,19 +49,28 @@ const ttlDefaultMs = 15_000;
 const sureShare = 0.98;
 const signalShare = 0.88;
 
-/** @param closed aborted when the client is closed */
-export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: number, runtime: Runtime) {
+type Needs = {
+  readonly ask: Ask;
+  /** Like `ask`, but it still works while the client closes, so that locks can be released. */
+  readonly askToRelease: Ask;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
+  readonly timeoutDefaultMs: number;
+  readonly runtime: Runtime;
+};
+
+export function createLeases({ ask, askToRelease, closed, timeoutDefaultMs, runtime }: Needs) {
   const grant = (ttlMs: number, options: CallOptions) =>
     ask<Granted>({
       ...keyed(options),
       ...jsonBody({ ttlMs }),
       ...{ method: "POST", path: "/v1/leases", isJoinable: false, take: jsonWith<Granted>("id") },
     });
-  /** false: the lease has ended. A renewal that is sent twice does no harm, so it counts as a read. */
+  /** false: the lease has ended. */
   const renew = async (id: string, options: CallOptions): Promise<boolean> => {
     const take = jsonWith<{ ttlMs: number }>("ttlMs");
     try {
-      await ask({ ...callOptionsOf(options), method: "POST", path: `${pathOf(id)}/renew`, effect: "read", needs: "shared", take });
+      await ask({ ...callOptionsOf(options), method: "POST", path: `${pathOf(id)}/renew`, effect: "idempotent", needs: "shared", take });
       return true;
     } catch (error) {
       if (error instanceof NothingHappened && error.code === "leaseNotFound") return false;
@@ -52,20 +78,43 @@ export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: nu
     }
   };
   // No lease ever gets the id of another one, so a late second try cannot end the lease of another holder.
-  const end = async (id: string, options: CallOptions): Promise<boolean> => {
-    const take = jsonWith<{ ended: boolean }>("ended");
-    return (await ask({ ...callOptionsOf(options), method: "DELETE", path: pathOf(id), effect: "read", needs: "shared", take })).ended;
+  const end = async (send: Ask, id: string, options: CallOptions): Promise<boolean> => {
+    const request = { method: "DELETE", path: pathOf(id), effect: "idempotent", needs: "shared" } as const;
+    return (await send({ ...callOptionsOf(options), ...request, take: jsonWith<{ ended: boolean }>("ended") })).ended;
+  };
+  const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
+    const ttlMs = options.ttlMs ?? ttlDefaultMs;
+    if (typeof ttlMs !== "number") throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+    const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
+    const passedMs = runtime.stopwatch();
+    const keeper = { renew, end: (id: string, given: CallOptions) => end(askToRelease, id, given), closed, runtime };
+    for (;;) {
+      const sinceGrantMs = runtime.stopwatch();
+      const granted = await grant(ttlMs, { timeoutMs: timeoutMs - passedMs(), signal });
+      if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
+      // The answer came late: the lease may have ended meanwhile.
+      const sinceRenewalMs = runtime.stopwatch();
+      if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal })) return keep(granted, sinceRenewalMs, keeper);
+    }
   };
   return {
-    /** Renews a lease of which only the id is known, once. false: it has ended. */
+    keepLease,
+    /**
+     * Renews a lease of which only the id is known, once. false: it has ended.
+     * @throws NothingHappened, OutcomeUnknown
+     */
     async renewLease(id: string, options: CallOptions = {}): Promise<boolean> {
       checkOptions("renewLease", options, callNames);
       return renew(id, options);
     },
-    /** Ends a lease of which only the id is known. Its keys are gone when this resolves. false: it had ended before. */
+    /**
+     * Ends a lease of which only the id is known. Its keys are gone when this resolves. false: it had ended before, possibly by an earlier
+     * attempt of this call.
+     * @throws NothingHappened, OutcomeUnknown
+     */
     async endLease(id: string, options: CallOptions = {}): Promise<boolean> {
       checkOptions("endLease", options, callNames);
-      return end(id, options);
+      return end(ask, id, options);
     },
     /**
      * Grants a lease, and renews it until it is ended or the client is closed. One lease is enough for all keys of a process.
@@ -73,67 +122,73 @@ export function createLeases(ask: Ask, closed: AbortSignal, timeoutDefaultMs: nu
      */
     async lease(options: LeaseOptions = {}): Promise<Lease> {
       checkOptions("lease", options, leaseNames, "lease({ ttlMs: 15000 })");
-      const ttlMs = options.ttlMs ?? ttlDefaultMs;
-      const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
-      const passedMs = runtime.stopwatch();
-      for (;;) {
-        const sinceGrantMs = runtime.stopwatch();
-        const granted = await grant(ttlMs, { timeoutMs: timeoutMs - passedMs(), signal });
-        if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs);
-        // The answer came late: the lease may have ended meanwhile.
-        const sinceRenewalMs = runtime.stopwatch();
-        if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal })) return keep(granted, sinceRenewalMs);
-      }
+      return (await keepLease(options)).lease;
     },
   };
+}
 
-  /** @param sinceSentMs the time since the last request that began the time of the lease was sent */
-  function keep(granted: Granted, sinceSentMs: () => number): Lease {
-    const { id, ttlMs } = granted;
-    const over = new AbortController();
-    const doubt = new AbortController();
-    let passedMs = sinceSentMs;
-    let isOver = false;
-    const stop = () => {
-      isOver = true;
-      over.abort();
-      doubt.abort();
-    };
-    const forgetClose = onAbort(closed, stop);
-    over.signal.addEventListener("abort", forgetClose, { once: true });
-    const look = () => {
-      if (over.signal.aborted) return;
-      if (passedMs() >= signalShare * ttlMs) doubt.abort();
-      // Often, because a timer does not count the time in which the machine was suspended.
-      else runtime.after(Math.min(ttlMs / 20, signalShare * ttlMs - passedMs()), look, "mayEnd");
-    };
-    const renewOften = async () => {
-      while (!over.signal.aborted) {
-        await runtime.sleep(ttlMs / 3 - passedMs(), [over.signal], "mayEnd");
-        const sentMs = runtime.stopwatch();
-        // A lease that is no longer sure never becomes sure again: its holder was told to stop.
-        if (over.signal.aborted || doubt.signal.aborted) return;
-        try {
-          if (!(await renew(id, { timeoutMs: ttlMs / 4, signal: over.signal }))) return stop();
-          passedMs = sentMs;
-        } catch {
-          await runtime.sleep(ttlMs / 50, [over.signal], "mayEnd");
-        }
+type Request = (id: string, options: CallOptions) => Promise<boolean>;
+type Keeper = Pick<Needs, "closed" | "runtime"> & { readonly renew: Request; readonly end: Request };
+
+/** @param sinceSentMs the time since the last request that began the time of the lease was sent */
+function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed, runtime }: Keeper): KeptLease {
+  const { id, ttlMs } = granted;
+  const doubt = new AbortController();
+  const { signal } = doubt;
+  let passedMs = sinceSentMs;
+  let isOver = false;
+  let failure: Error | undefined;
+  let cancelLook = () => {};
+  const isSure = () => {
+    isOver ||= closed.aborted || passedMs() >= sureShare * ttlMs;
+    return !isOver;
+  };
+  const warn: KeptLease["lose"] = (why, message) => {
+    forgetClose();
+    cancelLook();
+    const cause = why === "expiring" && failure !== undefined ? { cause: failure } : {};
+    doubt.abort(Object.assign(new DOMException(message, "AbortError"), { why, ...cause }));
+  };
+  const lose: KeptLease["lose"] = (why, message) => {
+    isOver = true;
+    warn(why, message);
+  };
+  const close = () => lose("closed", "the client was closed");
+  const forgetClose = onAbort(closed, close);
+  const look = () => {
+    if (signal.aborted) return;
+    const leftMs = signalShare * ttlMs - passedMs();
+    const problem = failure?.message ?? "the process was paused, or a renewal got no response";
+    if (leftMs <= 0 || isOver) warn("expiring", `the lease was not renewed in time (${problem})`);
+    // Often, because a timer does not count the time in which the machine was suspended.
+    else cancelLook = runtime.after(Math.min(ttlMs / 20, leftMs), look, "mayEnd");
+  };
+  const renewOften = async () => {
+    for (;;) {
+      await runtime.sleep(ttlMs / 3 - passedMs(), [signal], "mayEnd");
+      if (signal.aborted) return;
+      const sentMs = runtime.stopwatch();
+      try {
+        if (!(await renew(id, { timeoutMs: ttlMs / 4, signal }))) return lose("revoked", "the lease was revoked, or has expired");
+        // A late response must not make the lease valid again: its holder may have been told to stop.
+        if (signal.aborted || !isSure()) return look();
+        passedMs = sentMs;
+        failure = undefined;
+      } catch (error) {
+        failure = error as Error;
+        await runtime.sleep(ttlMs / 50, [signal], "mayEnd");
       }
-    };
-    look();
-    void renewOften();
-    return {
-      ...granted,
-      isSure: () => !isOver && passedMs() < sureShare * ttlMs,
-      signal: doubt.signal,
-      async end(options = {}) {
-        checkOptions("end", options, callNames);
-        stop();
-        await end(id, options);
-      },
-    };
-  }
+    }
+  };
+  if (closed.aborted) close();
+  else look();
+  void renewOften();
+  const endNow = async (options: CallOptions = {}) => {
+    checkOptions("end", options, callNames);
+    lose("ended", "the holder called end()");
+    await end(id, options);
+  };
+  return { lease: { ...granted, isSure, signal, end: endNow }, lose };
 }
 
 function pathOf(id: string): string {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
-import { type Client, createClient } from "../../client/client.ts";
+import { type Client, createClient, type Lease } from "../../client/client.ts";
 import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 
@@ -84,7 +84,7 @@ test("a holder that is cut off stops being sure before its keys go, and a waiter
   })();
   const cutMs = performance.now();
   line.cut();
-  const second = await other.elect("primary", "tokyo", { ttlMs: 3_000 });
+  const second = await other.elect("primary", "tokyo", { ttlMs: 60_000 });
   const passedMs = performance.now() - cutMs;
   assert.deepEqual([first.isSure(), first.signal.aborted, second.isSure()], [false, true, true]);
   assert.ok(passedMs > 1_900 && passedMs < 20_000, `after ${passedMs} ms`);
@@ -174,8 +174,32 @@ test("a lease counts from when its request was sent, also while the machine was 
   suspendedMs.grant = ttlMs / 3 - 1_000;
   const second = await client.lease({ ttlMs, timeoutMs: ttlMs });
   await until("it is renewed", () => renewals > 0);
+  // A later round trip, so that the client has read the response.
+  await client.get("a");
   aheadMs += 30 * minuteMs;
-  await until("the renewal counts", () => second.isSure());
+  assert.equal(second.isSure(), true, "40 minutes since the renewal was sent, and 60 since the grant");
   aheadMs += 19 * minuteMs;
   assert.equal(second.isSure(), false, "59 minutes of 60 since the renewal was sent");
+});
+
+test("a lease that is no longer sure stays so, even if a renewal in flight succeeds", async (t) => {
+  const { places } = await served(t);
+  const ttlMs = 3_600_000;
+  let [aheadMs, wasSure] = [0, null as boolean | null];
+  const { now } = Date;
+  t.mock.method(Date, "now", () => now() + aheadMs);
+  const line = await startLine(t, places[0].apiUrl, (answer) => {
+    if (answer.includes('"tokenBase"')) aheadMs += ttlMs / 3 - 5_000;
+    if (!answer.includes('{"ttlMs"')) return;
+    // The first period is over, but only two thirds of the one that this renewal began.
+    aheadMs += (2 * ttlMs) / 3;
+    wasSure = lease.isSure();
+  });
+  const client = createClient({ endpoints: [line.url], token: adminToken });
+  t.after(() => client.close());
+  const lease: Lease = await client.lease({ ttlMs, timeoutMs: ttlMs });
+  await until("the renewal is answered", () => wasSure !== null);
+  await client.get("a");
+  assert.deepEqual([wasSure, lease.isSure()], [false, false]);
+  await until("the holder is told", () => lease.signal.aborted);
 });

@@ -1,0 +1,108 @@
+/** Follows the state of one key across outages and partitions, for `leader` and for clients that wait for a lock. */
+import { areSame, type WireBytes } from "./bytes.ts";
+import { NothingHappened } from "./errors.ts";
+import type { Found, Look } from "./keys.ts";
+import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+import type { Transport } from "./transport.ts";
+import type { ProgressEvent, WatchEvent } from "./types.ts";
+import { onAbort } from "./waiting.ts";
+import { watch } from "./watch.ts";
+
+export type KeyState = Pick<Found, "value" | "version" | "lease">;
+export type Reader = (key: WireBytes, options: Look) => Promise<Found>;
+export type FollowOptions = RetryOption & {
+  readonly signal: AbortSignal | undefined;
+  /** Whether the cluster has already responded during this call. See `isOutage`. */
+  readonly hasResponded: boolean;
+};
+
+/** A datacenter with a quorum sends a progress event each second. A partitioned one sends only heartbeats. */
+const progressTimeoutMs = 5_000;
+
+/**
+ * Yields the current state of the key, and then each new one, until the signal is aborted or the client is closed.
+ *
+ * @throws NothingHappened if a request is refused
+ */
+export async function* followKey(transport: Transport, look: Reader, key: WireBytes, options: FollowOptions): AsyncGenerator<KeyState> {
+  const { runtime, endpoints, closed } = transport;
+  const { signal, onRetry } = options;
+  const isOver = () => closed.aborted || signal?.aborted === true;
+  let { hasResponded } = options;
+  let last: KeyState | null = null;
+  let isLegacy = false;
+  let mustRead = false;
+  for (let failures = 0; !isOver(); failures++) {
+    const [url = ""] = endpoints.order();
+    // Every other attempt after a failure is a plain read, so that a client that cannot watch (the server's limit) still polls.
+    const events: AsyncIterable<Seen> | Seen[] = mustRead ? ["gap"] : eventsAt(transport, url, { key, signal, isLegacy });
+    try {
+      for await (const seen of events) {
+        if (seen === "progress") {
+          failures = 0;
+          continue;
+        }
+        // A linearizable read always counts, even with a lower version: a purged tombstone has version 0. The stream may lag behind it.
+        if (seen !== "gap" && last !== null && seen.version <= last.version) continue;
+        const state: KeyState = seen === "gap" ? await look(key, { signal }) : seen;
+        const isNews = last === null || !isSameState(last, state);
+        hasResponded = true;
+        last = state;
+        if (isNews) yield state;
+      }
+      mustRead = false;
+    } catch (error) {
+      if (isOver()) return;
+      // Servers of the first release refuse the parameters `key` and `progress`.
+      const isTooOld: boolean = !isLegacy && !mustRead && error instanceof NothingHappened && error.status === 400;
+      isLegacy = isTooOld;
+      if (isTooOld) continue;
+      if (!isOutage(error, hasResponded)) throw error;
+      onRetry?.(error);
+      mustRead = !mustRead;
+      await runtime.sleep(backoffAfter(failures, runtime), [signal, closed]);
+    }
+  }
+}
+
+function isSameState(a: KeyState, b: KeyState): boolean {
+  if (a.value === null || b.value === null) return a.value === b.value;
+  return a.version === b.version && areSame(a.value, b.value);
+}
+
+type Seen = KeyState | "gap" | "progress";
+type Watched = { readonly key: WireBytes; readonly signal: AbortSignal | undefined; readonly isLegacy: boolean };
+
+/**
+ * The events of the key at one datacenter, starting with a gap.
+ *
+ * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other endpoints
+ */
+async function* eventsAt(transport: Transport, url: string, { key, signal, isLegacy }: Watched): AsyncGenerator<Seen> {
+  const { runtime, endpoints } = transport;
+  const pinned = { ...transport, triesMax: 1, endpoints: { ...endpoints, order: () => [url] } };
+  const leaving = new AbortController();
+  const leave = () => leaving.abort();
+  const forget = signal === undefined ? undefined : onAbort(signal, leave);
+  const common = { gapFirst: true, signal: leaving.signal };
+  const events: AsyncGenerator<WatchEvent | ProgressEvent> = isLegacy
+    ? watch(pinned, { ...common, prefix: key })
+    : watch(pinned, { ...common, key, progress: true });
+  try {
+    for (;;) {
+      // The timeout runs only while we wait for the stream, so that a slow consumer is not taken for a partition.
+      const cancel = isLegacy ? undefined : runtime.after(progressTimeoutMs, leave);
+      const { done, value } = await events.next().finally(cancel);
+      if (done === true) break;
+      if (value.event === "gap" || value.event === "progress") yield value.event;
+      else if (areSame(value.data.key, key)) yield value.data;
+    }
+  } finally {
+    forget?.();
+    await events.return(undefined);
+  }
+  if (signal?.aborted === true || transport.closed.aborted) return;
+  endpoints.report(url, "localOnly");
+  const message = `${url} has not confirmed for ${progressTimeoutMs} ms that it is up to date: it is down, or has no quorum`;
+  throw new NothingHappened({ code: "timeout", message, status: null, endpoint: url, details: {} });
+}

@@ -1,0 +1,110 @@
+/**
+ * The locks and offices that one client holds. It checks that their keys are still theirs, and releases them when the client closes.
+ *
+ * The check polls instead of watching. A watch for each lock would use up a browser's six connections per host and the server's limit on
+ * watchers, and would keep a Node process alive.
+ */
+import type { WireBytes } from "./bytes.ts";
+import type { CallOptions } from "./commands.ts";
+import type { Reader } from "./follow-key.ts";
+import type { KeptLease, Lease } from "./leases.ts";
+import type { Transport } from "./transport.ts";
+import type { ReadMode } from "./types.ts";
+
+/**
+ * `token`: grows with each holder, so a resource can refuse the writes of an earlier one. `end` gives the key back. `signal` is also aborted,
+ * and `isSure()` turns false, about a second after another write has deleted the key or detached it from its lease.
+ */
+export type Holding = Pick<Lease, "signal" | "isSure" | "end"> & { readonly token: number };
+/** `version`: of the write that acquired the key. `kind`: `close` releases an office at once, and a lock when its work has returned. */
+export type Held = KeptLease & { readonly key: WireBytes; readonly version: number; readonly kind: "lock" | "office" };
+export type Holdings = {
+  add(held: Held): Holding;
+  /** Makes `close` wait for this promise. */
+  track<T>(promise: Promise<T>): Promise<T>;
+  /** Call it after `transport.closed` is aborted. */
+  close(): Promise<void>;
+};
+
+/** How long `close` waits for work under a lock. It is bounded, because the work may ignore its signal or await `close` itself. */
+export const closeGraceMs = 5_000;
+const checkEveryMs = 1_000;
+/** A client with more locks checks them in rotation. */
+const keysPerCheck = 100;
+/** Local reads cost no round trip between datacenters, but miss a change while their datacenter is partitioned. */
+const linearizableEvery = 3;
+const checkTimeoutMs = 3_000;
+
+type Entry = Held & { readonly holding: Holding; checks: number; isChecking: boolean };
+
+export function createHoldings({ runtime, closed, joiners }: Transport, look: Reader): Holdings {
+  const entries = new Set<Entry>();
+  const inFlight = new Set<Promise<unknown>>();
+  let isPolling = false;
+
+  function track<T>(promise: Promise<T>): Promise<T> {
+    const forget = () => void inFlight.delete(settled);
+    const settled: Promise<void> = promise.then(forget, forget);
+    inFlight.add(settled);
+    // A new promise, so that a rejection that the program ignores is still reported as unhandled.
+    return promise.then();
+  }
+
+  async function check(entry: Entry): Promise<void> {
+    const read: ReadMode = ++entry.checks % linearizableEvery === 0 ? "linearizable" : "local";
+    entry.isChecking = true;
+    // A failed read proves nothing. If the outage lasts, the lease expires.
+    const found = await look(entry.key, { read, timeoutMs: checkTimeoutMs, triesMax: joiners.size, signal: entry.lease.signal }).catch(
+      () => null,
+    );
+    entry.isChecking = false;
+    // A local read may be older than our own write.
+    if (found === null || found.lease === entry.lease.id || (read === "local" && found.version <= entry.version)) return;
+    if (found.value === null) entry.lose("deleted", "the key was deleted, or its lease was revoked");
+    else entry.lose("replaced", `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`);
+  }
+
+  async function poll(): Promise<void> {
+    isPolling = true;
+    while (entries.size > 0) {
+      await runtime.sleep(checkEveryMs, [closed], "mayEnd");
+      if (closed.aborted) return;
+      for (const entry of entries) if (entry.lease.signal.aborted) entries.delete(entry);
+      for (const entry of [...entries].slice(0, keysPerCheck)) {
+        entries.delete(entry);
+        entries.add(entry);
+        if (!entry.isChecking) void check(entry);
+      }
+    }
+    isPolling = false;
+  }
+
+  return {
+    track,
+    add(held) {
+      const { signal, isSure, tokenBase } = held.lease;
+      let release: Promise<void> | undefined;
+      const end = async (options?: CallOptions) => {
+        entries.delete(entry);
+        // After `close` nothing can be sent, so the result is that of the release that `close` made.
+        if (release === undefined || !closed.aborted) release = track(held.lease.end(options));
+        return release;
+      };
+      const holding = { signal, isSure, end, token: tokenBase + held.version };
+      const entry: Entry = { ...held, holding, checks: 0, isChecking: false };
+      entries.add(entry);
+      if (!isPolling) void poll();
+      return holding;
+    },
+    async close() {
+      for (const { kind, holding } of entries) if (kind === "office") holding.end().catch(() => undefined);
+      if (inFlight.size === 0) return;
+      const drained = new AbortController();
+      void (async () => {
+        while (inFlight.size > 0) await Promise.all(inFlight);
+        drained.abort();
+      })();
+      await runtime.sleep(closeGraceMs, [drained.signal]);
+    },
+  };
+}

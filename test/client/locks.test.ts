@@ -1,0 +1,279 @@
+/** What holders and waiters of locks are promised, with the real client and routes over three replicas in memory. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { describe, type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Client, type ClientOptions, createClient, type Holding, type LossReason, type RequestError } from "../../client/client.ts";
+import type { Key } from "../../protocol/types.ts";
+import { Secret } from "../../server/access/secret.ts";
+import { startFaultyProxy } from "../support/faulty-proxy.ts";
+import { until } from "../support/memory-cluster.ts";
+import { adminToken, servedCluster } from "../support/served-cluster.ts";
+
+/** No lease expires or is renewed within a test, so neither can explain what the test sees. */
+const long = { ttlMs: 3_600_000 };
+const teamToken = "the-token-of-one-team";
+const tokens = [
+  { scope: "admin" as const, token: new Secret(adminToken) },
+  { scope: "write" as const, token: new Secret(teamToken), prefix: "team/" },
+];
+
+async function stage(t: TestContext) {
+  const clients: Client[] = [];
+  t.after(() => Promise.all(clients.map((client) => client.close())));
+  const { cluster, places } = await servedCluster(t, { tokens });
+  const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client => {
+    const client = createClient({ endpoints, token: adminToken, ...options });
+    clients.push(client);
+    return client;
+  };
+  const urlOf = (site: number) => places[site - 1]?.apiUrl as string;
+  return { cluster, urlOf, connect, at: (...sites: number[]) => connect(sites.map(urlOf)) };
+}
+
+async function lossOf({ signal, isSure }: Holding): Promise<LossReason> {
+  await until("the holder is told", () => signal.aborted);
+  assert.equal(isSure(), false);
+  assert.equal(signal.reason.name, "AbortError");
+  return signal.reason;
+}
+
+/** Collects what `leader` yields, until the client is closed. */
+function observe(client: Client, name: string): unknown[] {
+  const leaders: unknown[] = [];
+  void (async () => {
+    for await (const leader of client.leader(name)) leaders.push(leader);
+  })();
+  return leaders;
+}
+
+describe("a holder", { concurrency: 3 }, () => {
+  test("is told why when its key is deleted or replaced, but not of a write that keeps the lease", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const [team, operator] = [connect([urlOf(1)], { token: teamToken }), at(2)];
+    const elect = (name: string) => team.elect(`team/${name}`, "paris", long);
+    const leaseOf = async (name: string) => (await operator.get(`team/${name}`))?.lease as string;
+    const kept = await elect("kept");
+    await team.put("team/kept", "paris:7001", { lease: await leaseOf("kept") });
+    const [deleted, overwritten, retaken, revoked] = await Promise.all([elect("a"), elect("b"), elect("c"), elect("d")]);
+    await operator.delete("team/a");
+    await operator.put("team/b", "paris");
+    await operator.put("team/c", "paris", { lease: await operator.lease(long) });
+    await operator.endLease(await leaseOf("d"));
+    const losses = await Promise.all([deleted, overwritten, retaken, revoked].map(lossOf));
+    assert.deepEqual(
+      losses.map(({ why }) => why),
+      ["deleted", "replaced", "replaced", "deleted"],
+    );
+    assert.deepEqual([kept.isSure(), kept.signal.aborted], [true, false]);
+    await retaken.end();
+    assert.notEqual(await operator.get("team/c"), null, "the former holder does not delete the key of the next one");
+    await kept.end();
+    assert.equal(await operator.get("team/kept"), null);
+  });
+
+  test("is told of a deletion that its partitioned datacenter has not seen", async (t) => {
+    const { cluster, at } = await stage(t);
+    const office = await at(1, 2, 3).elect("primary", "paris", long);
+    cluster.isolate(1);
+    await at(2).delete("primary");
+    assert.equal((await lossOf(office)).why, "deleted");
+  });
+
+  test("keeps no connection open for its locks, and its program exits when it has nothing else to do", async (t) => {
+    const { urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    const program = `
+      import { createClient } from ${JSON.stringify(new URL("../../client/client.ts", import.meta.url).href)};
+      const client = createClient({ endpoints: ["${proxy.url}"], token: "${adminToken}" });
+      for (let i = 0; i < 10; i++) await client.elect("office-" + i, "paris", { ttlMs: 3600000 });
+      await new Promise((resolve) => setTimeout(resolve, 1500));`;
+    const args = ["--import", "tsx", "--input-type=module", "-e", program];
+    assert.equal(await new Promise((resolve) => execFile(process.execPath, args, { timeout: 120_000 }, resolve)), null);
+    assert.ok(proxy.seen.some((request) => request.includes("read=local")));
+    assert.ok(!proxy.seen.some((request) => request.includes("/v1/watch")));
+  });
+});
+
+describe("a waiter", { concurrency: 3 }, () => {
+  test("and an observer leave a partitioned datacenter", async (t) => {
+    const { cluster, at, connect, urlOf } = await stage(t);
+    const office = await at(2).elect("primary", "paris", long);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    // Two clients, because each must find out by itself.
+    const [standby, observer] = [1, 2].map(() => connect([proxy.url, urlOf(2), urlOf(3)])) as [Client, Client];
+    const leaders = observe(observer, "primary");
+    const elected = standby.elect("primary", "tokyo", { ...long, waitMs: 60_000 });
+    await until("both watch", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= 2 && leaders.length > 0);
+    await sleep(500);
+    cluster.isolate(1);
+    await office.end();
+    await until("the standby leads, and the observer knows", () => leaders.at(-1) === "tokyo", 50_000);
+    assert.ok((await elected).token > office.token);
+  });
+
+  test("outlasts an outage that is longer than the client's timeout, and so does an observer", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const office = await at(2).elect("primary", "paris", long);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    const client = connect([proxy.url], { triesMax: 1 });
+    const retries: RequestError[] = [];
+    proxy.fault = () => 503;
+    const leaders = observe(client, "primary");
+    const elected = client.elect("primary", "tokyo", { ...long, onRetry: (error) => retries.push(error) });
+    await until("it retries the grant", () => retries.length >= 3);
+    proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
+    await until("it retries the watch", () => retries.some(({ status }) => status === 429));
+    await office.end();
+    assert.ok((await elected).isSure());
+    await until("the observer knows", () => leaders.at(-1) === "tokyo");
+  });
+
+  test("ends with the outage's error after waitMs, and with a refusal at once", async (t) => {
+    const { connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    const client = connect([proxy.url], { triesMax: 1 });
+    proxy.fault = () => 429;
+    const beganMs = performance.now();
+    await assert.rejects(client.elect("primary", "tokyo", { waitMs: 1_000 }), { name: "NothingHappened", status: 429 });
+    assert.ok(performance.now() - beganMs >= 1_000);
+    const once = { onRetry: (error: RequestError) => assert.fail(`retried ${error.message}`) };
+    proxy.fault = () => 404;
+    await assert.rejects(client.elect("primary", "tokyo", once), { code: "http404" });
+    const stranger = connect([urlOf(1)], { token: "a-token-that-is-not-known" });
+    await assert.rejects(stranger.elect("primary", "tokyo", once), { status: 401 });
+    await assert.rejects(stranger.leader("primary", once).next(), { status: 401 });
+    await assert.rejects(connect([urlOf(1)], { token: teamToken }).elect("primary", "tokyo", once), { status: 403 });
+  });
+
+  test("does not wait for itself when the response to its write is lost", async (t) => {
+    const { connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    let writes = 0;
+    proxy.fault = (request) => (request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none");
+    const office = await connect([proxy.url], { triesMax: 1 }).elect("primary", "paris", { ...long, waitMs: 30_000 });
+    assert.deepEqual([office.token, office.isSure(), writes], [1, true, 3]);
+  });
+
+  test("is told when the key has no lease and will never be free", async (t) => {
+    const { at } = await stage(t);
+    const client = at(1);
+    await client.put("primary", "paris");
+    const refusal = { code: "held", message: /without a lease/, details: { current: "paris", hasLease: false } };
+    await assert.rejects(client.elect("primary", "tokyo", { waitMs: 0 }), refusal);
+    const onRetry = (error: RequestError) => error.code === "held" && void client.delete("primary");
+    assert.equal(await client.lock("primary", { onRetry }, () => "ran"), "ran");
+  });
+
+  test("has no place in a queue: a later caller may pass it, and it gets the lock afterwards", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const [worker, proxy] = [at(1), await startFaultyProxy(t, urlOf(2))];
+    const first = await worker.elect("job", "first", long);
+    const resumed = new AbortController();
+    proxy.beforeResponse = (request) => request.includes("/v1/watch") && sleep(60_000, null, resumed).catch(() => undefined);
+    const waiter = connect([proxy.url]).elect("job", "waiter", long);
+    await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
+    await first.end();
+    const second = await worker.elect("job", "second", { ...long, waitMs: 0 });
+    resumed.abort();
+    await second.end();
+    assert.ok((await waiter).token > second.token);
+  });
+
+  test("is refused a waitMs or ttlMs that is not a number", async (t) => {
+    const client = (await stage(t)).at(1);
+    await assert.rejects(client.elect("job", "a", { waitMs: Number.NaN }), { name: "TypeError", message: /waitMs .* not NaN/ });
+    await assert.rejects(client.lease({ ttlMs: "15000" as never }), { name: "TypeError", message: /ttlMs .* type string/ });
+    assert.equal(await client.get("job"), null);
+  });
+});
+
+describe("an observer", { concurrency: 2 }, () => {
+  test("learns after a gap that the leader is gone, even if the tombstone was purged", async (t) => {
+    const { cluster, at } = await stage(t);
+    const office = await at(2).elect("primary", "paris", long);
+    const leaders = observe(at(1, 3), "primary");
+    await until("it knows the leader", () => leaders.length > 0);
+    cluster.isolate(1);
+    await office.end();
+    await cluster.propose(2, { kind: "forget", key: "primary" as Key, version: 2 });
+    await until("it knows that there is none", () => leaders.length > 1);
+    assert.deepEqual(leaders, ["paris", null]);
+  });
+
+  test("follows a key at a server that refuses the newer parameters of a watch", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    proxy.fault = (request) => (/[?&](key|progress)=/.test(request) ? 400 : "none");
+    const leaders = observe(connect([proxy.url]), "primary");
+    await until("it knows that there is none", () => leaders.length > 0);
+    await at(2).put("primary-2", "oslo");
+    await at(2).put("primary", "paris");
+    await until("it knows the leader", () => leaders.length > 1);
+    assert.deepEqual(leaders, [null, "paris"]);
+  });
+});
+
+describe("close", { concurrency: 3 }, () => {
+  test("releases offices, ends waiters, and leaves plain leases to expire", async (t) => {
+    const { at } = await stage(t);
+    const [client, other] = [at(1), at(2)];
+    const office = await client.elect("primary", "paris", long);
+    await client.put("worker", "paris", { lease: await client.lease(long) });
+    await other.elect("taken", "tokyo", long);
+    const waiter = assert.rejects(client.elect("taken", "paris", long), { name: "NothingHappened", code: "closed" });
+    await client.close();
+    assert.equal(await other.get("primary"), null);
+    assert.equal((await lossOf(office)).why, "closed");
+    await Promise.all([office.end(), waiter]);
+    assert.equal((await other.get("worker"))?.value, "paris");
+  });
+
+  test("releases a lock only after its work has returned, and refuses other calls meanwhile", async (t) => {
+    const { at } = await stage(t);
+    const [client, other] = [at(1), at(2)];
+    let closing: Promise<void> | undefined;
+    await client.lock("job", long, async ({ signal }) => {
+      closing = client.close();
+      assert.equal(signal.aborted, true);
+      await assert.rejects(client.get("job"), { code: "closed" });
+      await sleep(200);
+      assert.notEqual(await other.get("job"), null);
+    });
+    await closing;
+    assert.equal(await other.get("job"), null);
+  });
+
+  test("returns although the work awaits it, and then leaves the lock to expire", async (t) => {
+    const { at } = await stage(t);
+    const client = at(1);
+    await client.lock("job", long, async () => {
+      await client.close();
+      assert.notEqual(await at(2).get("job"), null);
+    });
+  });
+});
+
+describe("a lease", { concurrency: 2 }, () => {
+  test("whose end or renewal was applied without a response has an unknown outcome", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    const client = connect([proxy.url], { triesMax: 2 });
+    const [one, two] = [await client.lease(long), await client.lease(long)];
+    proxy.fault = () => "loseResponse";
+    for (const call of [() => client.renewLease(one.id), () => client.endLease(one.id), () => two.end()])
+      await assert.rejects(call, { name: "OutcomeUnknown" }, String(call));
+    assert.deepEqual([await at(2).renewLease(one.id), await at(2).renewLease(two.id)], [false, false]);
+  });
+
+  test("says why it is lost when renewals fail or find it revoked", async (t) => {
+    const { at, connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1));
+    proxy.fault = (request) => (request.endsWith("/renew") ? 403 : "none");
+    const [refused, revoked] = [await connect([proxy.url]).lease({ ttlMs: 9_000 }), await at(1).lease({ ttlMs: 20_000 })];
+    await at(2).endLease(revoked.id);
+    await until("both are lost", () => refused.signal.aborted && revoked.signal.aborted);
+    const { why, cause } = refused.signal.reason;
+    assert.deepEqual([why, cause.status, revoked.signal.reason.why], ["expiring", 403, "revoked"]);
+  });
+});

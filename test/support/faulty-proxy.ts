@@ -1,0 +1,37 @@
+/** An HTTP proxy in front of a real server, which a test tells what to do with each request. */
+import { once } from "node:events";
+import { createServer, request as forward } from "node:http";
+import type { AddressInfo } from "node:net";
+
+/** `loseResponse`: the server handles the request, and then the connection breaks. A number: the proxy itself responds with this status. */
+export type Fault = "none" | "loseResponse" | number;
+export type FaultyProxy = {
+  readonly url: string;
+  /** Every request so far, as `METHOD /path?query`. */
+  readonly seen: string[];
+  fault: (request: string) => Fault;
+  /** Runs after the server has responded, and delays the response until it resolves. */
+  beforeResponse: (request: string) => unknown;
+};
+
+export async function startFaultyProxy(t: { after(run: () => unknown): void }, to: string): Promise<FaultyProxy> {
+  const server = createServer((request, response) => {
+    const name = `${request.method} ${request.url}`;
+    proxy.seen.push(name);
+    const fault = proxy.fault(name);
+    if (typeof fault === "number") return void request.resume().on("end", () => response.writeHead(fault).end());
+    const upstream = forward(`${to}${request.url}`, { method: request.method, headers: request.headers, agent: false }, async (answer) => {
+      answer.on("error", () => response.destroy());
+      await proxy.beforeResponse(name);
+      if (fault === "loseResponse") return void response.destroy();
+      answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers));
+    });
+    request.pipe(upstream.on("error", () => response.destroy()));
+    response.on("close", () => upstream.destroy());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const proxy: FaultyProxy = { url, seen: [], fault: () => "none", beforeResponse: () => undefined };
+  return proxy;
+}
