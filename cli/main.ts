@@ -6,6 +6,9 @@ import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
 import { json, note } from "./output.ts";
 import { buildProgram } from "./program.ts";
 
+/** From the parsed options, because a `--json` among the arguments may belong to the command that `epoxy lock` runs. */
+let wantsJson = false;
+
 function report(error: unknown): void {
   if (error instanceof CommanderError) {
     // Commander has already printed its message. Its exit code is 0 after --help and --version.
@@ -14,8 +17,7 @@ function report(error: unknown): void {
   }
   process.exitCode = exitCodeOf(error);
   const text = messageOf(error);
-  if (process.argv.includes("--json") && error instanceof RequestError)
-    json(error.answer ?? { error: { code: error.code, message: text, ...error.details } });
+  if (wantsJson && error instanceof RequestError) json(error.answer ?? { error: { code: error.code, message: text, ...error.details } });
   note(`epoxy: ${text}`);
   const hint = hintOf(error, program.args[0]);
   if (hint !== null) note(hint);
@@ -32,7 +34,9 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (!process.emit("SIGHUP", "SIGHUP")) process.exit(process.exitCode ?? exit.done);
 });
 
-const program = buildProgram();
+const program = buildProgram().hook("preAction", (_, command) => {
+  wantsJson = command.optsWithGlobals<{ json?: boolean }>().json === true;
+});
 try {
   await program.parseAsync(process.argv);
 } catch (error) {

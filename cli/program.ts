@@ -53,8 +53,7 @@ Exit codes: 0 done, 1 error, 2 usage, 3 condition not met or key absent, 4 unrea
 
 /** Makes errors name the matching help, and puts a command's own options above the shared ones. */
 function finish(command: Command, path: string): void {
-  const runs = command.usage().includes(" -- ") ? "write -- before the command that it runs; " : "";
-  command.showHelpAfterError(`(${runs}${path} --help explains)`);
+  command.showHelpAfterError(`(${path} --help explains)`);
   const isShared = ({ helpGroupHeading }: Option) => Number(helpGroupHeading === SHARED);
   (command.options as Option[]).sort((a, b) => isShared(a) - isShared(b));
   for (const each of command.commands) finish(each, `${path} ${each.name()}`);

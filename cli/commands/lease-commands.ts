@@ -2,17 +2,32 @@
 import type { Command } from "commander";
 import { withClientOptions } from "../client-options.ts";
 
+const lockHelp = `
+Everything from the command's name on belongs to the command. The variable EPOXY_LOCK_TOKEN has the
+fencing token, which grows with each holder.
+
+Signals are passed on to the command's whole process group, and the lock is held until all of its
+processes have exited. They get SIGTERM when the lock may soon be lost, and SIGKILL when it may be
+lost. A lost lock is reported on standard error, and the exit code is then never 0.
+
+What escapes: a daemon that starts its own session (setsid) is neither signalled nor waited for.
+SIGKILL cannot be passed on. If it ends epoxy lock at a terminal, the command runs on, and the lock
+expires after --ttl. Without a terminal, a guard process kills the command's process group.
+
+Example:
+  epoxy lock --wait 60 nightly-report -- ./report.sh --all`;
+
 export function registerLeaseCommands(program: Command): void {
-  withClientOptions(program.command("lock <key> <command...>"))
-    .usage("[options] <key> -- <command...>")
+  const lock = withClientOptions(program.command("lock <key> <command...>"))
+    .usage("[options] <key> [--] <command...>")
     .description("run a command while this caller alone holds a lock; exits with the command's code, or with 3 if the lock is not free")
-    .option("--wait <seconds>", "how long to wait for the lock (default: until it is free)")
+    .option("--wait <seconds>", "how long to wait for the lock, also during an outage (default: until it is free)")
     .option("--ttl <seconds>", "how long the lock outlives this process if it is killed (default: 15)")
-    .addHelpText(
-      "after",
-      "\nThe command gets SIGTERM when the lock may soon be lost, and SIGKILL when it may be lost. The variable EPOXY_LOCK_TOKEN has the\nfencing token, which grows with each holder.\n\nExample:\n  epoxy lock --wait 60 nightly-report -- ./report.sh --all",
-    )
+    .addHelpText("after", lockHelp)
     .action(async (...all) => (await import("./lock.ts")).lock(...all));
+  // Commander's passThroughOptions stops at the first operand, but our options may also follow the key.
+  const parseOptions = lock.parseOptions.bind(lock);
+  lock.parseOptions = (args) => parseOptions(withSeparator(lock, args));
   const lease = program.command("lease").description("grant, renew, revoke and list leases, with which keys end");
   withClientOptions(lease.command("grant"))
     .description("grant a lease and print its id")
@@ -31,4 +46,15 @@ export function registerLeaseCommands(program: Command): void {
     .description("list the leases as this datacenter knows them: id, seconds of its time, about how many are left")
     .addHelpText("after", "\nExample:\n  epoxy lease list")
     .action(async (...all) => (await import("./lease.ts")).list(...all));
+}
+
+/** Inserts `--` before the second operand, which is the name of the command to run, unless one comes earlier. */
+function withSeparator({ options }: Command, args: readonly string[]): string[] {
+  let operands = 0;
+  for (let at = 0; at < args.length && args[at] !== "--"; at++) {
+    const arg = args[at] as string;
+    if (options.some(({ long, required }) => required && long === arg)) at++;
+    else if (!/^-[^\d.]/.test(arg) && ++operands === 2) return [...args.slice(0, at), "--", ...args.slice(at)];
+  }
+  return [...args];
 }

@@ -278,7 +278,7 @@ describe("usage", () => {
     ["a mistyped subcommand", ["lab", "thrify"], /Did you mean thrifty\?[\s\S]*\(epoxy lab --help explains\)/],
     ["a mistyped option", ["get", "k", "--raed", "local"], /Did you mean --read\?[\s\S]*\(epoxy get --help explains\)/],
     ["a missing argument", ["put", "k"]],
-    ["an option of the command under a lock", ["lock", "k", "ls", "-la"], /write -- before the command that it runs; epoxy lock --help/],
+    ["an unknown option before the command under a lock", ["lock", "k", "-la", "ls"], /unknown option '-la'[\s\S]*epoxy lock --help/],
     ["an empty key", ["put", "", "v"], /a key has at least one byte/],
     ["an unknown read mode", ["get", "k", "--read", "stale"]],
     ["a cas that expects nothing", ["cas", "k", "--value", "v"]],
