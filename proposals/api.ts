@@ -71,7 +71,7 @@ export type ReplicaReport = {
   readonly frozen: boolean;
   readonly voters: readonly ReplicaId[];
   readonly members: Members | null;
-  /** How often this data was restored from a backup. A fencing token is a key's version + 2^32 times this, so it grows over a restore, too. */
+  /** The base of fencing tokens in units of 2^32, rounded down (LEASES step 16). 0 if this data was never restored. */
   readonly restores: number;
   /** The format of the cluster in the present epoch. */
   readonly format: number;

@@ -4,10 +4,11 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { redisPasswords } from "../../cli/dev/redis-files.ts";
+import { asEpoxyUser, redisPasswords } from "../../cli/dev/redis-files.ts";
 import { createClient } from "../../client/client.ts";
 import { NothingHappened } from "../../client/errors.ts";
 import { askRedis } from "../../proposals/store/redis-probe.ts";
+import { runCli } from "../cli/api-stub.ts";
 import { eventually, patienceMs } from "../support/api.ts";
 import { startCluster, type TestCluster } from "../support/cluster.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
@@ -46,6 +47,13 @@ describe("a Redis ACL without the lease prefix", () => {
     await untilLogged(2, /The Redis user epoxy lacks ~l:\*.*'ACL SETUSER epoxy ~l:\*'/);
     assert.match((await cluster.api(2).ask("GET", "/readyz")).text, /"ready":true.*"warnings":\["The Redis user epoxy lacks ~l:\*/);
     await until("a key is written", async () => (await cluster.api(2).ask("PUT", "/v1/kv/plain", { body: "1" })).status === 200);
+  });
+
+  test("doctor names the permission and the command, from another datacenter and from the Redis URL", async () => {
+    const { stdout } = await runCli(["doctor", "--api", viewOf(1).api, "--redis", asEpoxyUser(viewOf(2).redis)]);
+    assert.match(stdout, /^BAD\tdatacenter 2 \(dc-2\) Redis\tThe Redis user epoxy lacks ~l:\*/m);
+    assert.match(stdout, /^BAD\tRedis\tThe Redis user epoxy lacks ~l:\*/m);
+    assert.match(stdout, /run 'ACL SETUSER epoxy ~l:\*', then 'ACL SAVE'/);
   });
 
   test("lease requests are refused before they are proposed, also at a datacenter whose own ACL is current", async (t) => {
