@@ -10,11 +10,16 @@ import { checkOptions, type Names } from "./options.ts";
 import { call, type Transport } from "./transport.ts";
 import type { KeyAnswer, WatchEvent } from "./types.ts";
 import { onAbort } from "./waiting.ts";
-import { watch } from "./watch.ts";
+import { driftShare, watch } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
   /** Called after each change of a key in the copy. null: the key is absent. */
   readonly change?: Told | undefined;
+  /**
+   * Called when a server rejects the running cache, for example because its token was revoked. The cache keeps its keys and retries, and
+   * `ageMs()` grows. It is called once until the cache is up to date again. Default: a warning on the console.
+   */
+  readonly error?: ((error: Error) => void) | undefined;
 };
 export type Cache = {
   /** The key as the copy has it, without a request. */
@@ -30,7 +35,7 @@ type Told = (now: KeyAnswer | null, before: KeyAnswer | null) => void;
 type Keys = Map<string, KeyAnswer>;
 type Changed = Extract<WatchEvent, { event: "put" | "delete" }>;
 
-const cacheNames: Names<CacheOptions> = { ...callNames, change: true };
+const cacheNames: Names<CacheOptions> = { ...callNames, change: true, error: true };
 /**
  * Each second a datacenter says how old its changes are. After the time `silent` without that, the copy moves to another one. `first`: for
  * opening the stream, if there is another one.
@@ -58,14 +63,18 @@ export function createCaches(transport: Transport) {
     const copy = createCopy(options.change);
     const whole = new Promise<void>((resolve, reject) => {
       const cancel = runtime.after(timeoutMs, () => reject(late(timeoutMs)));
+      let state: "loading" | "current" | "rejected" = "loading";
       const finish = (error?: unknown) => {
         cancel();
         if (error === undefined) resolve();
-        else reject(error);
+        else if (state === "loading") return reject(error);
+        else if (state === "current") callUser(() => (options.error ?? warnOfRejection(prefix))(error as Error));
+        state = error === undefined ? "current" : "rejected";
       };
       void keepUp(transport, { prefix, copy, over: over.signal, finish }).finally(() => {
         for (const forget of forgets) forget();
-        finish(ended());
+        cancel();
+        reject(ended());
       });
     });
     try {
@@ -78,19 +87,26 @@ export function createCaches(transport: Transport) {
   };
 }
 
+/** An exception in a callback must not end the cache, so it is rethrown outside. */
+function callUser(callback: () => void): void {
+  try {
+    callback();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}
+
+function warnOfRejection(prefix: Bytes | WireBytes): (error: Error) => void {
+  const name = JSON.stringify(toWire(prefix));
+  return ({ message }) => console.warn(`epoxy: the cache of ${name} is stale until a server accepts its requests again: ${message}`);
+}
+
 function createCopy(change: Told | undefined) {
   let keys: Keys = new Map();
   let ageMs = () => Number.POSITIVE_INFINITY;
-  const tell: Told = (now, before) => {
-    try {
-      change?.(now, before);
-    } catch (error) {
-      // A mistake of the caller must not end the copy.
-      queueMicrotask(() => {
-        throw error;
-      });
-    }
-  };
+  const tell: Told = (now, before) => callUser(() => change?.(now, before));
   return {
     keys: () => keys,
     ageMs: () => ageMs(),
@@ -124,7 +140,7 @@ type Keeping = {
   readonly prefix: Bytes | WireBytes;
   readonly copy: ReturnType<typeof createCopy>;
   readonly over: AbortSignal;
-  /** Called when the copy is complete, and with an error if it never will be. Only the first call counts. */
+  /** Called whenever the copy is up to date, and with the error whenever a server rejects a request. */
   readonly finish: (error?: unknown) => void;
 };
 /** Where the copy comes from, and the last event that it has. */
@@ -145,9 +161,10 @@ async function keepUp(transport: Transport, keeping: Keeping): Promise<void> {
       await copyFrom(transport, { ...keeping, url, place, moved, visit });
     } catch (error) {
       const status = error instanceof NothingHappened ? error.status : 400;
-      if (status !== null && status < 500 && status !== 429) finish(error);
+      if (status !== null && status < 500 && status !== 429 && !over.aborted) finish(error);
     }
     forget();
+    if (over.aborted) return;
     if (copy.ageMs() < patienceMs.silent * 2) failures = 0;
     transport.endpoints.report(url, "localOnly");
     await runtime.sleep(Math.min(pauseMs.cap, pauseMs.first * 2 ** failures), [over]);
@@ -195,7 +212,7 @@ async function copyFrom(transport: Transport, { prefix, copy, finish, url, place
           }
           sinceListed = runtime.stopwatch();
         } else if (keys === copy.keys() || toldMs <= sinceListed()) {
-          copy.renew(keys, () => since() + toldMs);
+          copy.renew(keys, () => since() * (1 + driftShare) + toldMs);
           finish();
         }
       }

@@ -18,7 +18,8 @@ export type WatchOptions = {
   readonly key?: Bytes | WireBytes | undefined;
   /**
    * Each event has what the key had before. Only changes lack it that a datacenter executed before anyone watched for previous values there, or
-   * more than a day after anyone last did.
+   * more than a day after anyone last did. It is also omitted if one instance replaced more than 64 MiB. A key that was absent has
+   * `previous.value` null.
    */
   readonly previous?: boolean | undefined;
   /** About once a second, an event `progress` says how old the stream is. */
@@ -54,6 +55,10 @@ const headersMs = { least: 1_000, most: 5_000 };
 const patienceMs = { same: 5_000, all: 60_000 };
 /** Of a progress event. After a longer delay the stream is opened anew. */
 const delayMsMax = 10_000;
+/** The rates of two clocks may differ by this share, as for leases. */
+export const driftShare = 0.02;
+/** A stream with progress events is reopened after this time, because the allowance for clock drift grows while it is open. */
+const reopenMs = 30_000;
 
 /** @throws NothingHappened if the request is refused, if no endpoint answers at first, or if none has answered for a minute */
 export function watch<Options extends WatchOptions>(transport: Transport, options: Options): AsyncGenerator<EventOf<Options>> {
@@ -90,6 +95,7 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
     const url: string = heard !== null && patientMs > 0 ? heard.url : (endpoints.order()[0] as string);
     const leftMs = heard === null && options.timeoutMs != null ? Math.max(1, beganMs + timeoutMs - runtime.nowMs()) : headersMs.most;
     const waitMs = patientMs > 0 ? Math.max(headersMs.least, patientMs) : Math.min(headersMs.most, leftMs);
+    const requestedMs = runtime.nowMs();
     let wasOpen = false;
     // The server was up until now, even if its last event came long ago.
     let heardMs = () => runtime.nowMs();
@@ -98,8 +104,8 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
         // Many events may arrive in one piece.
         if (signal.aborted) return;
         wasOpen = true;
-        // An event with the old position is no progress.
-        if (event.id !== position) failures = 0;
+        // Only a new position or a long-lived stream resets the backoff.
+        if (event.id !== position || runtime.nowMs() - requestedMs > reopenMs) failures = 0;
         if (event.id !== "") position = event.id;
         if (event.event === "cut") break;
         if (event.event !== "position") yield event as WatchEvent | ProgressEvent;
@@ -144,7 +150,7 @@ async function* open(
   if (transport.token !== null) headers["authorization"] = `Bearer ${transport.token}`;
   const leaving = new AbortController();
   const forget = onAbort(signal, () => leaving.abort());
-  const delayOf = createDelays(transport.runtime);
+  const sinceRequestMs = transport.runtime.stopwatch();
   try {
     const at = `${url.replace(/\/+$/, "")}/v1/watch?${queryOf({ prefix, key, previous: isAsked("previous"), progress: isAsked("progress"), after })}`;
     const { body, ...said } = await transport.agent.openStream({ url: at, headers, headersMs: waitMs, signal: leaving.signal });
@@ -167,10 +173,11 @@ async function* open(
         continue;
       }
       const { ageMs, openMs } = event.data;
-      const delayMs = delayOf(openMs);
-      yield { ...event, data: { ageMs: ageMs + delayMs } };
-      // What follows on this connection is old too. Or a clock has jumped: a new connection compares them anew.
-      if (delayMs > delayMsMax) return;
+      const elapsedMs = sinceRequestMs();
+      const delayMs = delayOf(elapsedMs, openMs);
+      yield { ...event, data: { ageMs: Math.ceil(ageMs * (1 + driftShare) + delayMs) } };
+      // After a long delay the rest of this connection is old too, or a clock has jumped.
+      if (delayMs > delayMsMax || elapsedMs > reopenMs) return;
     }
   } finally {
     forget();
@@ -179,20 +186,11 @@ async function* open(
 }
 
 /**
- * An event lies unread while this process or its machine stands still, and then looks new. So its age counts from before the request for the
- * stream, and not from when it is read.
+ * An upper bound on the time that an event spent in the network and in buffers. The server opened the stream after the request was sent,
+ * and sent the event `openMs` later. The client cannot tell a slow connect from a slow network, so both count.
  */
-function createDelays(runtime: Runtime): (openMs: number) => number {
-  const sinceAsked = runtime.stopwatch();
-  let lastMs = 0;
-  let usualMs = 0;
-  return (openMs) => {
-    const behindMs = sinceAsked() - openMs;
-    // The time for opening the stream is forgotten little by little, and so is what two clocks drift apart.
-    usualMs = Math.min(behindMs, usualMs + (openMs - lastMs) / 100);
-    lastMs = openMs;
-    return Math.ceil(behindMs - usualMs);
-  };
+function delayOf(sinceRequestMs: number, openMs: number): number {
+  return Math.max(0, sinceRequestMs * (1 + driftShare) - openMs);
 }
 
 function newerOf({ key, previous, progress }: WatchOptions): string | undefined {

@@ -93,3 +93,38 @@ test("a request that is refused, and datacenters that cannot be reached, end it 
   await assert.rejects(away.cache("a", { timeoutMs: 500 }), (thrown) => thrown instanceof NothingHappened);
   await assert.rejects(refused.cache("a", { signal: AbortSignal.abort() }), NothingHappened);
 });
+
+test("a running cache that is rejected reports that once, keeps its keys, and recovers when it is accepted again", async (t) => {
+  const cluster = await formed(t);
+  const { app } = fakeApp({ replica: cluster.replica(1), store: cluster.process(1).store });
+  let isRevoked = false;
+  let rejections = 0;
+  app.addHook("onRequest", async (_request, reply) => {
+    if (!isRevoked) return;
+    rejections++;
+    await reply.code(401).send({ error: { code: "unauthenticated", message: "unknown token" } });
+  });
+  const client = createClient({ endpoints: [await app.listen({ host: "127.0.0.1", port: 0 })], timeoutMs: 60_000 });
+  t.after(async () => {
+    await client.close();
+    await app.close();
+  });
+  const warn = t.mock.method(console, "warn", () => undefined);
+  await cluster.propose(1, set("a/1", "old"));
+  const errors: Error[] = [];
+  const caches = await Promise.all([client.cache("a/", { error: (error) => errors.push(error) }), client.cache("a/")]);
+
+  isRevoked = true;
+  app.server.closeAllConnections();
+  await until("both have been rejected repeatedly", () => rejections >= 5 && errors.length > 0 && warn.mock.callCount() > 0);
+  assert.deepEqual(
+    errors.map((error) => error instanceof NothingHappened && error.code),
+    ["unauthenticated"],
+  );
+  assert.match(warn.mock.calls.map((call) => call.arguments[0]).join("\n"), /^epoxy: the cache of "a\/" is stale .*: unknown token$/);
+  assert.deepEqual(caches.map(valuesOf), [{ "a/1": "old" }, { "a/1": "old" }]);
+
+  isRevoked = false;
+  await cluster.propose(1, set("a/1", "new"));
+  await until("both are up to date", () => caches.every((cache) => cache.get("a/1")?.value === "new"));
+});

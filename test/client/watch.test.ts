@@ -4,8 +4,11 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { assembleClient } from "../../client/assemble.ts";
 import { createClient, NothingHappened } from "../../client/client.ts";
+import { systemRuntime } from "../../client/runtime.ts";
 import type { ProgressEvent, WatchEvent } from "../../client/types.ts";
+import { createAgent } from "../../client/undici-agent.ts";
 import { limits } from "../../protocol/limits.ts";
 import { freeUrl, startStub } from "../cli/api-stub.ts";
 
@@ -45,7 +48,7 @@ async function take(watching: AsyncGenerator<WatchEvent>, count: number): Promis
 
 test("a stream that breaks goes on behind the last event, also before the first one", async (t) => {
   const { asked, url } = await streams(t, [
-    (response) => response.write(": watching\nid: s:4\n\n", () => response.destroy()),
+    (response) => response.write(": watching\nid: s:4\nevent: position\ndata: {}\n\n", () => response.destroy()),
     (response) => response.write(put("s:5"), () => response.destroy()),
     (response) => response.end(`${put("s:6")}event: cut\nid: s:6\ndata: {"reason":"slow"}\n\n`),
     (response) => response.write(put("s:7")),
@@ -81,6 +84,35 @@ test("an event that says how old the stream is counts the time that it lay unrea
   assert.ok(ageMs > 0.9 * leastMs, `it says ${ageMs} ms after ${leastMs} ms`);
   assert.equal(asked.length, 1);
   await watching.return(undefined);
+});
+
+test("the age of a stream is an upper bound over a slow network and with a drifting clock, and stays near the true age", async (t) => {
+  const [oneWayMs, serverRate] = [400, 1.019];
+  let nowMs = 0;
+  async function* events(): AsyncGenerator<Uint8Array> {
+    const openedMs = nowMs + oneWayMs;
+    for (let sentMs = openedMs; ; sentMs += 1_000) {
+      nowMs = sentMs + oneWayMs;
+      const data = { ageMs: 0, openMs: Math.floor((sentMs - openedMs) * serverRate) };
+      yield Buffer.from(`event: progress\nid: s:1\ndata: ${JSON.stringify(data)}\n\n`);
+    }
+  }
+  const openStream = async () => {
+    const body = Object.assign(events(), { bytes: async () => new Uint8Array() });
+    return { status: 200, headers: { "content-type": "text/event-stream" }, body };
+  };
+  const stopwatch = () => {
+    const startMs = nowMs;
+    return () => nowMs - startMs;
+  };
+  const runtime = { ...systemRuntime, nowMs: () => nowMs, stopwatch };
+  const client = assembleClient({ endpoints: ["http://127.0.0.1:1"] }, { agent: { ...createAgent(), openStream }, runtime });
+  t.after(() => client.close());
+  for await (const event of client.watch({ progress: true })) {
+    const { ageMs } = (event as ProgressEvent).data;
+    assert.ok(ageMs >= oneWayMs && ageMs < 3 * oneWayMs, `${ageMs} ms after ${nowMs} ms`);
+    if (nowMs > 600_000) break;
+  }
 });
 
 test("an event may have two of the largest values, each with only control characters", async (t) => {
