@@ -36,6 +36,6 @@ export async function* parseEvents(chunks: AsyncIterable<Uint8Array>): AsyncGene
 function toEvent(fields: Record<string, string>): StreamEvent {
   const { id = "", event, data } = fields as { id?: string; event?: string; data?: string };
   // An id without an event type only says where a new connection continues, as in browsers.
-  if (event === undefined || event === "cut") return { id, event: event ?? "position", data: null };
+  if (event === undefined || event === "position" || event === "cut") return { id, event: event ?? "position", data: null };
   return { id, event, data: event === "gap" || data === undefined ? null : JSON.parse(data) } as WatchEvent;
 }

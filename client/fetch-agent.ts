@@ -4,6 +4,24 @@ import { after, onAbort } from "./waiting.ts";
 
 /** A redirect is an answer here, as in Node: its body and address are hidden from pages. */
 const hiddenRedirect = 302;
+/** Without HTTP/2 a browser opens at most six connections to one origin. Each stream holds one, so the next would block every call. */
+const streamsSafeMax = 5;
+/** By origin, for all clients of this page. */
+const streamCounts = new Map<string, number>();
+const warnedOrigins = new Set<string>();
+
+/** Counts a stream until its signal is aborted, and warns once for each origin that is near the limit. */
+function countStream(url: string, signal: AbortSignal): void {
+  const { origin } = httpUrl(url);
+  const add = (step: number) => void streamCounts.set(origin, (streamCounts.get(origin) ?? 0) + step);
+  add(1);
+  onAbort(signal, () => add(-1));
+  if ((streamCounts.get(origin) ?? 0) < streamsSafeMax || warnedOrigins.has(origin)) return;
+  warnedOrigins.add(origin);
+  console.warn(
+    `epoxy: ${streamsSafeMax} watches, caches or lock waits are open to ${origin}. Without HTTP/2 a browser has 6 connections to it for all tabs, so one more blocks every other call, including lease renewals. Watch one common prefix, or use a proxy that speaks HTTP/2`,
+  );
+}
 
 export function createAgent(): Agent {
   const underWay = new Set<Promise<void>>();
@@ -37,6 +55,7 @@ export function createAgent(): Agent {
       const leaving = new AbortController();
       // Forgotten only when the signal is: the stream is read until then.
       onAbort(signal, () => leaving.abort(signal.reason));
+      if (!signal.aborted) countStream(url, signal);
       const forgetTime = after(headersMs, () => leaving.abort(new Error(`no answer in ${headersMs} ms`)));
       try {
         const response = await fetch(prepare({ method: "GET", url, headers }, leaving.signal));

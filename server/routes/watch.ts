@@ -48,7 +48,7 @@ export function addWatchRoute(app: FastifyInstance, deps: AppDeps): void {
     previous: Type.Optional(
       Type.Boolean({
         description:
-          "Each event has in `previous` what the key had before. It is missing if this datacenter executed the change before anyone asked for previous values, or a day after anyone last did.",
+          "Each event has the key's previous value and version in `previous`. Its value is null if the key was absent. The field is missing if this datacenter executed the change before anyone asked for previous values or a day after anyone last did, or if the previous values of the instance exceed 64 MiB.",
       }),
     ),
     progress: Type.Optional(
@@ -61,7 +61,7 @@ export function addWatchRoute(app: FastifyInstance, deps: AppDeps): void {
   const schema = {
     tags: ["kv"],
     summary: "Executed changes of this replica, as server-sent events",
-    description: `The last ${limits.changesKept} changes are kept, or ${limits.changesBytesKept / 1024 ** 2} MiB of them. \`put\` and \`delete\` are changes. \`gap\`: earlier changes are missing, since they are no longer kept or the last id is of another datacenter. \`cut\`: the caller has read nothing for ${limits.watchSlowMs / 1000} s; nothing is lost when it comes back with the last id.`,
+    description: `The last ${limits.changesKept} changes are kept, or ${limits.changesBytesKept / 1024 ** 2} MiB of them. \`put\` and \`delete\` are changes. \`gap\`: earlier changes are missing, since they are no longer kept or the last id is of another datacenter. \`cut\`: the caller has read nothing for ${limits.watchSlowMs / 1000} s; nothing is lost when it comes back with the last id. \`position\`: only carries an id to resume from, and is sent if the request accepts \`text/event-stream\` by name.`,
     querystring,
   };
   app.get("/v1/watch", { config: { scope: "read", checksKeys: true }, schema, exposeHeadRoute: false }, async (request, reply) => {
@@ -98,7 +98,7 @@ export function addWatchRoute(app: FastifyInstance, deps: AppDeps): void {
       });
       const { store, clock, replica } = deps;
       const shared = { changes, unread, store, clock, replica, freshness: withProgress ? freshness : null };
-      const watcher = { ...shared, out: reply.raw, isWatched, withPrevious, stream, stop: stop.signal };
+      const watcher = { ...shared, out: reply.raw, isWatched, withPrevious, stream, stop: stop.signal, accept: request.headers.accept };
       if (withProgress) endFollowing = freshness.follow();
       await follow(watcher, from === "foreign" || from === null ? now : from, from === "foreign");
     } catch (error) {
@@ -136,16 +136,15 @@ type Watcher = {
   readonly withPrevious: boolean;
   readonly stream: string;
   readonly stop: AbortSignal;
+  readonly accept: string | undefined;
 };
 
 async function follow(watcher: Watcher, from: Cursor, isForeign: boolean): Promise<void> {
   const { clock, stop, stream } = watcher;
   const beganMs = clock.monotonicMs();
   let at = from;
-  const { position, skip } = from;
-  // An id without an event, so that the client knows its position even if the stream breaks before the first event.
-  const first = `: watching\nid: ${stream}:${position}${skip === 0 ? "" : `/${skip}`}\n\n`;
-  await write(watcher, [isForeign ? gapAt(stream, position) : Buffer.from(first)]);
+  // The client learns its position first, in case the stream breaks before the first change.
+  await write(watcher, [isForeign ? gapAt(stream, from.position) : positionAt(watcher, from, "watching")]);
   let lastWriteMs = clock.monotonicMs();
   let keptMs = lastWriteMs;
   let told: Mark | null = null;
@@ -164,7 +163,7 @@ async function follow(watcher: Watcher, from: Cursor, isForeign: boolean): Promi
       next.texts.push(Buffer.from(`event: progress\nid: ${stream}:${at.position}\ndata: ${JSON.stringify(data)}\n\n`));
     }
     const isDue = next.texts.length === 0 && clock.monotonicMs() - lastWriteMs > HEARTBEAT_MS;
-    const texts = isDue ? [Buffer.from(`: still here\nid: ${stream}:${at.position}\n\n`)] : next.texts;
+    const texts = isDue ? [positionAt(watcher, at, "still here")] : next.texts;
     if (texts.length === 0) continue;
     if (!(await write(watcher, texts))) return cut(watcher, at.position);
     lastWriteMs = clock.monotonicMs();
@@ -189,6 +188,15 @@ async function readOn(
     skip = 0;
   }
   return { texts, at: { position, skip } };
+}
+
+/**
+ * Some SSE libraries ignore an id without data, and would then reconnect without it. They all ask for text/event-stream. A script that
+ * does not, such as curl with a filter for `data:`, gets only the id.
+ */
+function positionAt({ stream, accept }: Watcher, { position, skip }: Cursor, comment: string): Buffer {
+  const event = accept?.toLowerCase().includes("text/event-stream") === true ? "event: position\ndata: {}\n" : "";
+  return Buffer.from(`: ${comment}\nid: ${stream}:${position}${skip === 0 ? "" : `/${skip}`}\n${event}\n`);
 }
 
 function gapAt(stream: string, position: string): Buffer {

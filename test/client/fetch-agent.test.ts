@@ -97,3 +97,21 @@ test("a stream whose answer does not begin is given up", async (t) => {
   const { signal } = new AbortController();
   await assert.rejects(createAgent().openStream({ url, headers: {}, headersMs: 50, signal }), { message: "no answer in 50 ms" });
 });
+
+test("the fifth open stream to one origin warns of the browser's connection limit, once", async (t) => {
+  const url = await serve(t, (_request, response) => response.writeHead(200).flushHeaders());
+  const warn = t.mock.method(console, "warn", () => undefined);
+  const open = async () => {
+    const stop = new AbortController();
+    t.after(() => stop.abort());
+    await createAgent().openStream({ url, headers: {}, headersMs: 60_000, signal: stop.signal });
+    return stop;
+  };
+  (await open()).abort();
+  for (let i = 0; i < 4; i++) await open();
+  assert.equal(warn.mock.callCount(), 0);
+  await open();
+  assert.match(String(warn.mock.calls[0]?.arguments[0]), /6 connections.*HTTP\/2/);
+  await open();
+  assert.equal(warn.mock.callCount(), 1);
+});
