@@ -1,7 +1,7 @@
 /** Reads a key, computes its new value, and writes that if no other caller changed the key in the meantime. If one did, it tries again. */
 
 import { areSame, type Bytes, toWire, type WireBytes, wireOf } from "./bytes.ts";
-import { type CallOptions, callNames, callOptionsOf, type WriteOptions } from "./commands.ts";
+import { type CallOptions, callNames, callOptionsOf, type LeaseOption, leaseOf, type WriteOptions } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
 import type { Condition, Found, Look } from "./keys.ts";
 import { checkOptions } from "./options.ts";
@@ -10,12 +10,14 @@ import type { KeyAnswer, WriteAnswer } from "./types.ts";
 
 type Operations = {
   look(key: Bytes | WireBytes, options: Look): Promise<Found>;
-  put(key: Bytes | WireBytes, value: Bytes | WireBytes, options: WriteOptions & Condition): Promise<WriteAnswer>;
+  put(key: Bytes | WireBytes, value: Bytes | WireBytes, options: WriteOptions & Condition & LeaseOption): Promise<WriteAnswer>;
   delete(key: Bytes | WireBytes, options: WriteOptions & Condition): Promise<WriteAnswer>;
 };
 export type UpdateOptions = CallOptions & {
   /** The most tries to write the key. Default: 1,000. */
   readonly triesMax?: number | undefined;
+  /** Attaches the key to this lease. Default: the key keeps the lease that it has. */
+  readonly lease?: LeaseOption["lease"];
 };
 /**
  * Computes the new value of a key from its present value, which is null if the key is absent. Return null to delete the key, or the present
@@ -25,12 +27,15 @@ export type Change<Next extends Bytes | WireBytes | null = Bytes | WireBytes | n
 /** The value is null only if the function of the update can return null. */
 export type UpdateAnswer<Next> = Omit<KeyAnswer, "value"> & { readonly value: WireBytes | Extract<Next, null> };
 
+type State = Pick<Found, "value" | "version" | "lease">;
+
 const triesDefault = 1_000;
 
 export function createUpdate({ look, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
   /**
    * Replaces the value of a key with one that `change` computes from it. No other caller can change the key in between. `change` runs
-   * again for each try, so it must have no other effect. Returns the key with its new value.
+   * again for each try, so it must have no other effect. Returns the key with its new value. The key keeps its lease.
+   * @throws NothingHappened `leaseNotFound` if that lease has ended
    * @throws NothingHappened `preconditionFailed` if other callers changed the key during every try
    * @throws OutcomeUnknown if the new value may have been written: read the key before you repeat the call
    */
@@ -39,28 +44,39 @@ export function createUpdate({ look, put, delete: remove }: Operations, timeoutD
     change: Change<Next>,
     options: UpdateOptions = {},
   ): Promise<UpdateAnswer<Next>> {
-    checkOptions("update", options, { ...callNames, triesMax: true });
+    checkOptions("update", options, { ...callNames, triesMax: true, lease: true });
     const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
     const triesMax = options.triesMax ?? triesDefault;
     const deadlineMs = runtime.nowMs() + timeoutMs;
     const left = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal });
-    let { value, version }: Pick<Found, "value" | "version"> = await look(key, { timeoutMs, signal });
+    const givenLease = leaseOf(options).lease;
+    let found: State = await look(key, { timeoutMs, signal });
     for (let tried = 1; ; tried++) {
+      const { value, version } = found;
       const given = await change(value);
       const next = (given === null ? null : wireOf(given, "the result of update's function")) as UpdateAnswer<Next>["value"];
-      if (areSame(next, value)) return { key: toWire(key), value: next, version };
+      const lease = next === null ? undefined : (givenLease ?? found.lease);
+      const entry = { key: toWire(key), value: next, ...(lease === undefined ? {} : { lease }) };
+      if (areSame(next, value) && lease === found.lease) return { ...entry, version };
       const condition = { ...left(), ifVersion: value === null ? null : version };
       try {
-        const written = await (next === null ? remove(key, condition) : put(key, next, condition));
-        return { key: toWire(key), value: next, version: written.version };
+        const written = await (next === null ? remove(key, condition) : put(key, next, { ...condition, lease }));
+        return { ...entry, version: written.version };
       } catch (error) {
         if (!(error instanceof NothingHappened) || error.code !== "preconditionFailed") throw error;
         if (tried >= triesMax || left().timeoutMs <= 0) throw lostEveryTry(error, tried);
-        // The refusal has the present value of the key, so it need not be read again.
-        ({ current: value, version } = error.details as { current: WireBytes | null; version: number });
+        const { current, version: now } = error.details as { current: WireBytes | null; version: number };
+        found = await withLease(look, key, { value: current, version: now }, left);
       }
     }
   };
+}
+
+/** A failed condition returns the value and version, but not the lease. A local read has it if it finds the same version. */
+async function withLease(look: Operations["look"], key: Bytes | WireBytes, state: State, left: () => CallOptions): Promise<State> {
+  if (state.value === null) return state;
+  const local = await look(key, { ...left(), read: "local" });
+  return local.version === state.version ? { ...local, value: state.value } : look(key, left());
 }
 
 function lostEveryTry({ code, status, endpoint, details, answer }: NothingHappened, tries: number): NothingHappened {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createClient, fromWire, NothingHappened, type WireBytes } from "../../client/client.ts";
+import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { startFront } from "./front.ts";
 
 async function connect(t: TestContext) {
@@ -66,4 +67,35 @@ test("it ends with its tries, its time or its signal, and with what the function
     { name: "TypeError", message: "the result of update's function must be text or bytes (a Uint8Array), not undefined" },
   );
   assert.equal(replica.proposed.length, proposed);
+});
+
+test("the key keeps its lease, also one that it got during the update, and can be given another", async (t) => {
+  const { places } = await servedCluster(t);
+  const client = createClient({ endpoints: [places[0].apiUrl], token: adminToken, timeoutMs: 60_000 });
+  t.after(() => client.close());
+  const [first, second] = [await client.lease({ ttlMs: 600_000 }), await client.lease({ ttlMs: 600_000 })];
+  const leaseOfKey = async () => (await client.get("worker"))?.lease;
+  await client.put("worker", "0", { lease: first });
+  assert.deepEqual(await client.update("worker", plusOne), { key: "worker", value: "1", version: 2, lease: first.id });
+  assert.equal(await leaseOfKey(), first.id);
+
+  for (const lease of [undefined, second]) {
+    let isOvertaken = false;
+    await client.update("worker", async (value) => {
+      if (!isOvertaken) await client.put("worker", "10", { lease });
+      isOvertaken = true;
+      return plusOne(value);
+    });
+    assert.equal(await leaseOfKey(), lease?.id);
+  }
+
+  await client.update("worker", (value) => value, { lease: first });
+  await first.end();
+  assert.equal(await client.get("worker"), null);
+});
+
+test("a current server's rejection does not advise an upgrade", async (t) => {
+  const { client } = await connect(t);
+  await assert.rejects(client.add("n", 1, { min: 5, max: 1 }), { message: /^commands\[0\]\.min must be at most max, which is 1$/ });
+  await assert.rejects(client.list({ keysOnly: true, cursor: "!" }), (error: Error) => !error.message.includes("upgrade"));
 });
