@@ -23,7 +23,6 @@ export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof UsageError) return exit.usage;
   if (error instanceof CommandError) return error.exitCode;
   if (!(error instanceof RequestError)) return exit.error;
-  // A recovery counts as a read, so its error is a NothingHappened. But it may end without having decided the instance.
   if (error.outcome === "unknown" || error.code === "outcomeUnknown") return exit.outcomeUnknown;
   if (error.status === 412) return exit.conditionNotMet;
   // The request cannot be sent, for example because of an invalid header. Another try would fail too.

@@ -11,6 +11,7 @@ import type { AppDeps } from "./http/app-deps.ts";
 import { addHostHeaderCheck, baseOptions, forbidKeeping } from "./http/base-app.ts";
 import { addLastAnswers } from "./http/closing.ts";
 import { nameCluster, refuseOtherClusters } from "./http/cluster-check.ts";
+import { ignoredHeaderError } from "./http/conditions.ts";
 import { addNotFound, createErrorHandler, ignoreExpectations } from "./http/errors.ts";
 import { addJsonParser } from "./http/json-body.ts";
 import { addBodyDrain } from "./http/leftover-bodies.ts";
@@ -72,6 +73,9 @@ export function buildApp(deps: AppDeps): FastifyInstance {
   addTokenCheck(app, deps.tokens);
   addHostCheck(app, deps);
   addBodyCheck(app);
+  app.addHook("onRequest", ({ method, routeOptions, headers }, _reply, done) =>
+    done(ignoredHeaderError(method, routeOptions.url, headers)),
+  );
   const notes = [requestCount(deps), slowRequestLog(app, deps, STREAMS)];
   onRequestEnd(app, notes);
   app.register(swagger, {

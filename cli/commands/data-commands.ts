@@ -74,7 +74,7 @@ export function registerDataCommands(program: Command): void {
     )
     .option("--delimiter <text>", "list one level, with the folders that end with this text")
     .option("--keys-only", "list only the keys, without values (--json keeps the values)")
-    .option("--count-only", "print only the number of keys")
+    .option("--count-only", "print only the number of keys, at most --limit")
     .option("--base64", keysInBase64)
     .addHelpText(
       "after",

@@ -23,7 +23,7 @@ export const list = withClient<Options>(async ({ client, options, json: isJson }
   const { read, delimiter } = options;
   const asked = { prefix: text === undefined ? undefined : keyOf(text, options), read, delimiter };
   if (options.countOnly === true) {
-    const count = await client.count(asked);
+    const count = options.limit === undefined ? await client.count(asked) : await countUpTo(client, asked, limit);
     if (isJson) json({ count });
     else line(`${count}`);
     return exit.done;
@@ -32,6 +32,14 @@ export const list = withClient<Options>(async ({ client, options, json: isJson }
   await (isJson ? printJson(pages) : printLines(pages, options));
   return exit.done;
 });
+
+/** Stops at the limit, so that a large prefix is not scanned to its end. */
+async function countUpTo(client: Client, asked: ListOptions, limit: number): Promise<number> {
+  let count = 0;
+  for await (const { entries, folders = [] } of pagesOf(client, { ...asked, keysOnly: true }, limit))
+    count += entries.length + folders.length;
+  return count;
+}
 
 export async function* pagesOf(client: Client, asked: ListOptions, limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
   let cursor: string | null = null;

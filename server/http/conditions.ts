@@ -63,6 +63,21 @@ function parse(name: string, text: string | undefined): Tags | null {
   return tags;
 }
 
+const ONE_KEY_ROUTE = "/v1/kv/*";
+/** Other routes write no key, so a lease that a client sends with every request is harmless there. */
+const MANY_KEYS_ROUTES: ReadonlySet<string> = new Set(["/v1/kv", "/v1/proposals", "/v1/joined"]);
+
+/** The error for a write with a condition or a lease in a header that its route would ignore; undefined for any other request. */
+export function ignoredHeaderError(method: string, route: string | undefined, headers: IncomingHttpHeaders): EpoxyError | undefined {
+  const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS" || route === "/v1/reads";
+  if (isRead || route === undefined || route === ONE_KEY_ROUTE) return undefined;
+  const names = MANY_KEYS_ROUTES.has(route) ? ["If-Match", "If-None-Match", "Epoxy-Lease"] : ["If-Match", "If-None-Match"];
+  const name = names.find((each) => headers[each.toLowerCase()] !== undefined);
+  if (name === undefined) return undefined;
+  const message = `${method} ${route} does not support the header ${name}, so nothing was done: it applies only to /v1/kv/{key}. In a proposal, give the condition or lease in the command`;
+  return new EpoxyError("badRequest", message, { where: `header ${name}` });
+}
+
 /** Explains to the caller why a version that it was given does not match; "" if there is nothing to explain. */
 export function weakTag({ "if-match": match }: IncomingHttpHeaders): string {
   const weak = match === undefined ? null : /W\/("\d{1,16}")/.exec(match);

@@ -8,6 +8,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import type { Asked, Told } from "../http/asked.ts";
 import { otherCluster } from "../http/cluster-check.ts";
+import { ignoredHeaderError } from "../http/conditions.ts";
 import { createErrorNaming, errorBody, retryAfterOf } from "../http/errors.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { entryToJson, expected, parseQuery, presentValueFromJson } from "../http/json.ts";
@@ -48,6 +49,8 @@ export function addJoinedRoute(app: FastifyInstance, deps: AppDeps, { admission,
       const refusal = otherCluster(asked.headers, deps.replica);
       if (refusal !== undefined) throw refusal;
       checkScope(carrier.rights, scope);
+      const ignored = ignoredHeaderError(method, route, asked.headers);
+      if (ignored !== undefined) throw ignored;
       told = await run(asked).finally(() => {
         ended.instance = asked.instance;
       });

@@ -146,6 +146,20 @@ test("one level, its folders and a count, each asked of the API", async (t) => {
   assert.ok(stub.seen.every(({ url }) => url.includes("read=linearizable")));
 });
 
+test("list --count-only stops at --limit", async (t) => {
+  const entries = ["a", "b", "c", "d"].map((key) => ({ key, version: 1 }));
+  const stub = await startStub(({ url }) => {
+    const limit = Number(new URL(url, "http://x").searchParams.get("limit") ?? entries.length);
+    return {
+      status: 200,
+      body: url.includes("countOnly") ? { count: 4, cursor: null } : { entries: entries.slice(0, limit), cursor: null },
+    };
+  });
+  t.after(() => stub.close());
+  const count = async (limit: string) => (await runCli(["list", "--count-only", "--limit", limit, "--api", stub.url])).stdout;
+  assert.deepEqual(await Promise.all([count("2"), count("9")]), ["2\n", "4\n"]);
+});
+
 test("del --prefix says how many keys it has deleted, also when it breaks off", async (t) => {
   const stub = await startStub(({ url }) =>
     url.includes("cursor")
