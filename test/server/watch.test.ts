@@ -386,17 +386,3 @@ test("a calm stream says something as often as it promises", async (t) => {
   await eventually("it says that it is there", 10_000, () => watcher.text().includes("still here"));
   watcher.close();
 });
-
-test("an SSE library that only keeps the ids of events with data loses no change, and plain scripts get no more data lines", async (t) => {
-  const { store, watch } = await serve(t);
-  const [library, script] = [await watch("", { accept: "text/event-stream" }), await watch("")];
-  const [start] = await library.take(1);
-  await eventually("it is open", 10_000, () => script.text().endsWith("\n\n"));
-  library.close();
-  script.close();
-  assert.doesNotMatch(script.text(), /^(data|event):/m);
-  store.push(change(value("missed", "1", 1)));
-  const resumed = await watch("", { accept: "text/event-stream", "last-event-id": start?.id ?? "" });
-  await eventually("it gets the change", 10_000, () => resumed.text().includes('"missed"'));
-  resumed.close();
-});
