@@ -6,6 +6,7 @@ import { type Context, isCopying } from "../core/context.ts";
 import { leaseWatchOf, noteMissing, watchedNow } from "../core/lease-watch.ts";
 import { perReplica } from "../core/per-replica.ts";
 import { afterAttachments, leaseOfAttachment } from "../core/state-names.ts";
+import { pruneKeyCounts } from "../write/lease-refusals.ts";
 
 type Role = "copying" | "learner" | "voter";
 
@@ -62,6 +63,7 @@ export async function lookAround(ctx: Context): Promise<void> {
     else if (prefix === "l") {
       for (const id of scan.unseen) if (watch.seen.has(id)) noteMissing(watch, id);
       scan.unseen.clear();
+      pruneKeyCounts(ctx, watch.seen);
       scan.after = "x";
     } else {
       [scan.after, scan.isFirst, scan.restMs] = [null, false, nowMs + limits.leaseLookAgainMs];

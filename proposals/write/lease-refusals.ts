@@ -40,6 +40,12 @@ export function withoutForeignLeases(ctx: Context, commands: readonly Command[])
 /** The keys of each lease when this process last counted them, and those that it has attached since. */
 const keysOf = perReplica(() => new Map<LeaseId, number>());
 
+/** Drops the key counts of leases that have ended, so that memory follows the live leases. */
+export function pruneKeyCounts(ctx: Context, live: ReadonlyMap<LeaseId, unknown>): void {
+  const counts = keysOf(ctx);
+  for (const lease of counts.keys()) if (!live.has(lease)) counts.delete(lease);
+}
+
 export function usesLeases(commands: readonly Command[]): boolean {
   return commands.some((command) => "lease" in command || (command.kind === "txn" && usesLeases(command.commands)));
 }
