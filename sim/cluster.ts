@@ -18,6 +18,8 @@ export type ClusterOptions = {
   readonly haste: number;
   /** Bytes a millisecond, of which each datacenter's line has one; null: no bound. */
   readonly lines: readonly (number | null)[];
+  /** The size of each process's record cache. Default: as in a server. */
+  readonly cacheEntriesMax?: number;
   /** What a restore has filled, with encoded records. */
   readonly firstDisk?: MemoryDisk;
   readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & { siteOpened(site: Site): void };
@@ -58,6 +60,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     weather: () => cluster.weather,
     peers: network.peers,
     workflows: temporal.workflows,
+    cacheEntriesMax: options.cacheEntriesMax,
     // A third of them, so that callers and readers wait for each other.
     busyShare: ({ number, opened }) => ((number + opened) % 3 === 0 ? 0.9 : 0),
   };

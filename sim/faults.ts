@@ -135,7 +135,7 @@ function crash({ world, cluster }: FaultDeps, dice: Dice, state: State, sites: r
 }
 
 /** Nothing gets in or out for a while, and then all of it does: as good as a stopped process. */
-function hold({ world, cluster }: FaultDeps, site: Site, ms: number): void {
+export function hold({ world, cluster }: Pick<FaultDeps, "world" | "cluster">, site: Site, ms: number): void {
   const others = cluster.sites.filter((other) => other !== site);
   for (const other of others) {
     cluster.network.cut(site, other);

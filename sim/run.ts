@@ -221,7 +221,7 @@ async function story({ world, cluster, observer, plan, history, upgrade }: Story
 }
 
 /** Waits until nobody asks and all is as it must be in the end, with somebody who changes the members wherever a voter stays. */
-async function settle(world: World, cluster: Cluster, observer: Observer, isQuiet: () => boolean): Promise<void> {
+export async function settle(world: World, cluster: Cluster, observer: Observer, isQuiet: () => boolean): Promise<void> {
   const startMs = world.schedule.nowMs();
   const since: OpenSince = new Map();
   for (const driver of cluster.drivers) driver.stopped = true;

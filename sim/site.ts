@@ -19,7 +19,10 @@ export type Process = {
   readonly role: Role;
   readonly replica: Replica;
   readonly store: MemoryStore;
+  readonly clock: Clock;
   alive: boolean;
+  /** It is stopped until this virtual time, as by SIGSTOP: its timers and store operations wait, and its clocks go on. */
+  pausedUntilMs: number;
   /** It ends at once: what has not reached the disk never will, and it hears and says nothing any more. */
   kill(why: string): void;
 };
@@ -55,6 +58,7 @@ export type SiteDeps = {
   readonly workflows: (site: Site) => Workflows;
   /** How busy a process says that it is, for as long as it lives: nothing takes time to compute here. */
   readonly busyShare: (site: Site) => number;
+  readonly cacheEntriesMax?: number | undefined;
 };
 
 export function createSite(input: {
@@ -103,8 +107,12 @@ export function openProcess(deps: SiteDeps, site: Site, role: Role): Process {
     disk: site.disk,
     sealing: site.sealing,
     processId: name,
+    ...(deps.cacheEntriesMax !== undefined && { cacheEntriesMax: deps.cacheEntriesMax }),
     later: (ms, run) => void world.schedule.after(ms, run),
-    latency: () => storeLatency(deps, dice),
+    latency: () => {
+      const heldMs = process.pausedUntilMs - world.schedule.nowMs();
+      return heldMs > 0 ? pause(world, heldMs) : storeLatency(deps, dice);
+    },
     fate: (operation) => {
       const fate = drawFate(deps.weather(), dice, operation);
       if (fate !== "ok") world.cover.count("store", fate);
@@ -136,7 +144,7 @@ export function openProcess(deps: SiteDeps, site: Site, role: Role): Process {
     loops: role === "server" ? "all" : "sync",
     onFatal: (error) => violate(world, "assert", error.message),
   });
-  const process: Process = { name, site, role, replica, store, alive: true, kill: die };
+  const process: Process = { name, site, role, replica, store, clock: ports.clock, alive: true, pausedUntilMs: 0, kill: die };
   site.processes = [...site.processes.filter(({ alive }) => alive), process];
   world.trace.mix("open", site.number, site.opened);
   world.trace.line([], () => `process ${name} starts`);
@@ -151,7 +159,7 @@ function createClock({ world, busyShare: shareOf }: SiteDeps, site: Site, proces
   const after = (ms: number, run: () => void) => {
     const ring = () => {
       if (!process().alive) return;
-      const heldMs = site.suspended.untilMs - schedule.nowMs();
+      const heldMs = pausedMs(process(), schedule.nowMs());
       if (heldMs > 0) timer = schedule.after(heldMs, ring);
       else run();
     };
@@ -165,6 +173,11 @@ function createClock({ world, busyShare: shareOf }: SiteDeps, site: Site, proces
     sleep: sleepBy(after),
     busyShare: () => busyShare,
   };
+}
+
+/** For how much longer the process is stopped, or its machine suspended. */
+export function pausedMs({ site, pausedUntilMs }: Process, nowMs: number): number {
+  return Math.max(0, site.suspended.untilMs - nowMs, pausedUntilMs - nowMs);
 }
 
 /** How long the site's machines have been running at this virtual time. */

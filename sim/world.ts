@@ -15,7 +15,8 @@ export type Violation = {
 
 export type World = {
   readonly schedule: Schedule;
-  readonly dice: Dice;
+  /** Replaced before a second cluster is created, which would otherwise draw the ids of the first. */
+  dice: Dice;
   readonly trace: Trace;
   readonly cover: Cover;
   /** Hours in which every machine stood still: on all clocks, and nothing happened in them. */

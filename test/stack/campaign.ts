@@ -1,0 +1,104 @@
+/** One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores between them. */
+import type { Client } from "../../client/client.ts";
+import type { Dice } from "../../sim/random.ts";
+import { injectFaults } from "./faults.ts";
+import type { Stack } from "./stack.ts";
+import { backups, checkRestored } from "./workload/backups.ts";
+import { history } from "./workload/history.ts";
+import { createHoldings, type Holdings } from "./workload/holdings.ts";
+import { leases } from "./workload/leases.ts";
+import { brokenLocks, contenders, handovers } from "./workload/locks.ts";
+import { outcomes } from "./workload/outcomes.ts";
+import { bulk, prefixes } from "./workload/prefixes.ts";
+import { watchers } from "./workload/watchers.ts";
+import { type Actor, eventually, insist } from "./workload/work.ts";
+
+export type Plan = {
+  /** Of all keys of the run. */
+  readonly prefix: string;
+  /** For how long faults start in the first round. */
+  readonly faultsMs: number;
+  readonly longPartition: boolean;
+  /** How often the first round's backup is restored. */
+  readonly restores: number;
+};
+type Round = {
+  readonly prefix: string;
+  readonly clients: readonly Client[];
+  readonly holdings: Holdings;
+  /** The name of the lock that all rounds contend for. */
+  readonly lock: string;
+  readonly keepBackup: (backup: Uint8Array) => void;
+  /** The workload runs until this ends, or calls `stop`. */
+  readonly during: (stop: () => void) => Promise<void>;
+};
+
+const RESTORED_ROUND_MS = 1_500;
+/** Time for a resumed server to process the requests that queued up, before the final checks. */
+const DRAIN_MS = 500;
+
+export async function runCampaign(stack: Stack, dice: Dice, plan: Plan): Promise<void> {
+  const holdings = createHoldings(stack);
+  const lock = `${plan.prefix}lock`;
+  let backup = null as Uint8Array | null;
+  for (let round = 0; round <= plan.restores; round++) {
+    if (backup !== null) await restore(stack, { backup, holdings, lock });
+    const clients = connectAll(stack);
+    const during = async (stop: () => void) => {
+      if (round > 0) return stack.runtime.sleep(RESTORED_ROUND_MS);
+      const endChanges = stack.startChanges(plan.faultsMs);
+      await injectFaults(stack, dice.fork("faults"), { ms: plan.faultsMs, longPartition: plan.longPartition });
+      stop();
+      await endChanges();
+    };
+    const keepBackup = (taken: Uint8Array) => {
+      if (round === 0) backup = taken;
+    };
+    await runRound(stack, dice.fork(`round ${round}`), { prefix: `${plan.prefix}${round}/`, clients, holdings, lock, keepBackup, during });
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** A client for each datacenter. */
+export function connectAll(stack: Stack): Client[] {
+  return [1, 2, 3].map((first) => stack.connect(first));
+}
+
+export async function runRound(stack: Stack, dice: Dice, { prefix, clients, holdings, lock, keepBackup, during }: Round): Promise<void> {
+  const actors: Record<string, Actor> = {
+    ...{ history, outcomes, prefixes, bulk, watchers, leases, handovers },
+    contenders: contenders(holdings, lock),
+    broken: brokenLocks(holdings),
+    backups: backups(keepBackup),
+  };
+  const stop = new AbortController();
+  const running = Object.entries(actors).map(([name, actor]) => {
+    const own = dice.fork(name);
+    const rest = async (msMax: number) => {
+      await stack.runtime.sleep(msMax * own.next(), [stop.signal]);
+      return !stop.signal.aborted;
+    };
+    return actor({ stack, dice: own, prefix: `${prefix}${name}/`, stopped: stop.signal, client: () => own.pick(clients), rest });
+  });
+  const [checks] = await Promise.all([Promise.all(running), during(() => stop.abort()).finally(() => stop.abort())]);
+  await stack.runtime.sleep(DRAIN_MS);
+  await Promise.all(checks.map((check) => check(dice.pick(clients))));
+}
+
+/** Restores while a client holds the lock. That holder must be told, and every later one must get a higher token. */
+async function restore(stack: Stack, { backup, holdings, lock }: { backup: Uint8Array; holdings: Holdings; lock: string }): Promise<void> {
+  const old = stack.connect(1);
+  const startedMs = stack.runtime.nowMs();
+  const held = await insist(stack, () => old.elect(lock, "before the restore", { ttlMs: 3_000 }));
+  holdings.acquired(lock, held, { startedMs, isBroken: false });
+  await stack.restore(backup);
+  holdings.noteRestore();
+  stack.count("restore");
+  const client = stack.connect(1);
+  await checkRestored(stack, client, backup);
+  if (!(await eventually(stack, () => held.signal.aborted))) stack.violation("the holder of a lock was not told of a restore");
+  const first = await insist(stack, () => client.elect(lock, "after the restore", { ttlMs: 3_000 }));
+  holdings.acquired(lock, first, { startedMs: stack.runtime.nowMs(), isBroken: false });
+  await insist(stack, () => first.end());
+  await Promise.all([old.close(), client.close()]);
+}

@@ -1,0 +1,55 @@
+/**
+ * `npm run stack`: the whole-stack fault campaign. Exits with code 1 if a run had a violation.
+ *   --seeds N      how many runs; default 100    --from S   the first seed; default 1
+ *   --processes    on real processes, and not in the simulator; it stops at the first violation
+ *   --memory       the simulator's search for collections that grow with finished work
+ *   --trace        prints the simulator's trace of each run
+ */
+import { readOptions } from "../../scripts/options.mjs";
+import { startTortureCluster } from "../torture/cluster.ts";
+import { runOnProcesses } from "./processes/run.ts";
+import { runMemorySeed } from "./sim/memory.ts";
+import { runStackSeed } from "./sim/run.ts";
+import { createTally } from "./tally.ts";
+
+const values = readOptions(import.meta.url, {
+  seeds: { type: "string", default: "100" },
+  from: { type: "string", default: "1" },
+  processes: { type: "boolean", default: false },
+  memory: { type: "boolean", default: false },
+  trace: { type: "boolean", default: false },
+});
+const [count, from] = [Number(values.seeds), Number(values.from)];
+const tally = createTally();
+const cluster = values.processes ? await startTortureCluster(3) : null;
+const startMs = performance.now();
+let [runs, failed, isStopped] = [0, 0, false];
+for (const signal of ["SIGINT", "SIGTERM"] as const) {
+  process.once(signal, () => {
+    isStopped = true;
+  });
+}
+try {
+  for (let seed = from; seed < from + count && !isStopped; seed++) {
+    const violations = cluster === null ? await simulate(seed) : await runOnProcesses(cluster, seed, tally.count);
+    for (const violation of violations) console.log(`seed ${seed}: ${violation}`);
+    if (violations.length > 0) failed++;
+    if (++runs % (cluster === null ? 50 : 1) === 0) console.log(summary());
+    // The actors of a failed run may still be running.
+    if (cluster !== null && failed > 0) break;
+  }
+} finally {
+  await cluster?.end();
+}
+console.log(`${tally.describe()}\nfrom seed ${from}: ${summary()}`);
+process.exit(failed === 0 ? 0 : 1);
+
+async function simulate(seed: number): Promise<string[]> {
+  const { violation, trace } = await (values.memory ? runMemorySeed : runStackSeed)(seed, tally.count, { keepsLines: values.trace });
+  if (values.trace) console.log(trace.about([], Number.POSITIVE_INFINITY).join("\n"));
+  return violation === null ? [] : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];
+}
+
+function summary(): string {
+  return `${runs} runs, ${failed} with violations, ${((performance.now() - startMs) / 1000).toFixed(0)} s`;
+}

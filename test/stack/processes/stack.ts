@@ -1,0 +1,160 @@
+/** Real processes as a `Stack`: servers, workers, Redis with the files of deploy/redis, and Temporal. */
+import { execFile } from "node:child_process";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { addAll, untilSettled } from "../../../cli/dev/join.ts";
+import { apiUrl, redisUrl } from "../../../cli/dev/layout.ts";
+import { redisIsUp } from "../../../cli/dev/processes.ts";
+import { asEpoxyUser } from "../../../cli/dev/redis-files.ts";
+import { packageRoot } from "../../../cli/package-root.ts";
+import { assembleClient } from "../../../client/assemble.ts";
+import type { Client } from "../../../client/client.ts";
+import type { Agent } from "../../../client/http.ts";
+import { systemRuntime } from "../../../client/runtime.ts";
+import { createAgent } from "../../../client/undici-agent.ts";
+import type { Dice } from "../../../sim/random.ts";
+import { eventually } from "../../support/api.ts";
+import type { TortureCluster } from "../../torture/cluster.ts";
+import type { Stack } from "../stack.ts";
+import { attempt, insist } from "../workload/work.ts";
+
+/** Only against hanging. */
+const READY_MS = 180_000;
+
+export function createProcessStack(cluster: TortureCluster, dice: Dice, report: Pick<Stack, "violation" | "count">): Stack {
+  const urls = cluster.datacenters.map((datacenter) => apiUrl(cluster.place(datacenter)));
+  const connectsMs = new Map<string, number>();
+  const stack: Stack = {
+    ...report,
+    runtime: systemRuntime,
+    bulk: { valueBytes: 64 * 1024, keys: 24 },
+    connect: (first) =>
+      assembleClient(
+        { endpoints: [...urls.slice(first - 1), ...urls.slice(0, first - 1)] },
+        { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) },
+      ),
+    async importKeys(_client, entries) {
+      const file = join(cluster.folder, "import.jsonl");
+      writeFileSync(file, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
+      const isDone = await epoxy("--api", urls.join(), "import", file).then(
+        () => true,
+        () => false,
+      );
+      report.count(isDone ? "import: ok" : "import: failed");
+      return isDone;
+    },
+    async pause(datacenter, ms) {
+      cluster.pause(datacenter, "server");
+      await sleep(ms);
+      cluster.resume(datacenter, "server");
+    },
+    async partition(datacenter, ms) {
+      const how = dice.pick(["silent", "refused"] as const);
+      for (const other of cluster.datacenters.filter((each) => each !== datacenter)) {
+        cluster.links.cut(datacenter, other, how);
+        cluster.links.cut(other, datacenter, how);
+      }
+      await sleep(ms);
+      cluster.links.heal();
+    },
+    async crash(datacenter, ms) {
+      const parts = dice.pick([["server"], ["server"], ["redis"], ["server", "redis"]] as const);
+      await cluster.kill(datacenter, ...parts);
+      await sleep(ms);
+      cluster.start(datacenter, ...parts);
+    },
+    async slowConnects(datacenter, ms, connectMs) {
+      const url = urls[datacenter - 1] as string;
+      connectsMs.set(url, connectMs);
+      await sleep(ms);
+      connectsMs.delete(url);
+    },
+    startChanges() {
+      const admin = stack.connect(1);
+      const demoted = dice.chance(0.5) ? dice.between(2, 3) : null;
+      const demoting = demoted === null ? null : attempt(setVoters(admin, `dc-${demoted}`));
+      return async () => {
+        if (demoting !== null) {
+          report.count(`membership change: ${(await demoting).status}`);
+          await insist(stack, () => setVoters(admin, null));
+        }
+        await untilAllVote(cluster);
+        await admin.close();
+      };
+    },
+    restore: (backup) => restore(cluster, backup),
+  };
+  return stack;
+}
+
+/** On loopback a connection opens at once, so this holds a request back for as long as a slow connect would. */
+function withSlowConnects(agent: Agent, connectsMs: ReadonlyMap<string, number>): Agent {
+  return {
+    ...agent,
+    dispatch(request, progress) {
+      const ms = connectsMs.get(new URL(request.url).origin);
+      if (ms === undefined) return agent.dispatch(request, progress);
+      let abort = (_cause: Error) => {};
+      setTimeout(() => {
+        abort = agent.dispatch(request, progress);
+      }, ms);
+      return (cause) => abort(cause);
+    },
+  };
+}
+
+/** @param learner the name of the one member that shall not vote */
+async function setVoters(admin: Client, learner: string | null): Promise<void> {
+  const { replicas } = await admin.cluster();
+  await admin.setReplicas({ replicas: replicas.map(({ status: _, ...member }) => ({ ...member, voter: member.name !== learner })) });
+}
+
+async function untilAllVote(cluster: TortureCluster): Promise<void> {
+  await eventually(
+    "all datacenters vote, and no membership change is in progress",
+    READY_MS,
+    async () => {
+      const { replicas, reconfiguration } = JSON.parse((await cluster.api(1).ask("GET", "/v1/cluster")).text);
+      return reconfiguration?.phase === "settled" && replicas.every(({ status }: { status: string }) => status === "active");
+    },
+    300,
+  );
+  await cluster.untilReady(READY_MS);
+}
+
+/** The steps of docs/operating/recovery.md: empty stores, `epoxy restore`, a bootstrap, and then the other datacenters join. */
+async function restore(cluster: TortureCluster, backup: Uint8Array): Promise<void> {
+  const places = cluster.datacenters.map((datacenter) => cluster.place(datacenter));
+  const [first, ...others] = places as [(typeof places)[number], ...typeof places];
+  await Promise.all(cluster.datacenters.map((datacenter) => cluster.kill(datacenter)));
+  for (const place of places) {
+    rmSync(join(place.folder, "redis", "appendonlydir"), { recursive: true });
+    cluster.start(place.number, "redis");
+  }
+  await eventually("Redis is up", READY_MS, () => redisIsUp(first));
+  const file = join(cluster.folder, "stack.backup");
+  writeFileSync(file, backup);
+  await epoxy("restore", file, "--redis", asEpoxyUser(redisUrl(first)));
+  cluster.heal();
+  const waiting = { deadlineMs: performance.now() + READY_MS, signal: new AbortController().signal, say() {} };
+  await untilSettled(first, "active", [first.name], waiting);
+  await addAll(first, others, waiting);
+  await Promise.all(
+    places.map((place) =>
+      untilSettled(
+        place,
+        "active",
+        places.map(({ name }) => name),
+        waiting,
+      ),
+    ),
+  );
+}
+
+function epoxy(...args: string[]): Promise<unknown> {
+  // The failpoint hooks in the environment are for servers and workers.
+  const { NODE_OPTIONS: _hooks, LD_PRELOAD: _preload, ...env } = process.env;
+  return promisify(execFile)(process.execPath, [join(packageRoot, "cli", "epoxy.mjs"), ...args], { env });
+}

@@ -1,0 +1,28 @@
+/** Bursts of multiplexed writes, many of them aborted. Each has a key of its own, so the store shows whether its outcome was true. */
+import { type Actor, attempt, impatience, listing } from "./work.ts";
+
+export const outcomes: Actor = async (work) => {
+  const { stack, dice, prefix } = work;
+  const statuses = new Map<string, "ok" | "fail" | "info" | null>();
+  const calls: Promise<void>[] = [];
+  while (await work.rest(1_500)) {
+    const client = work.client();
+    for (let left = dice.between(3, 8); left > 0; left--) {
+      const [key, options] = [`${prefix}${statuses.size}`, impatience(work, 0.5)];
+      statuses.set(key, null);
+      const call: Promise<unknown> = dice.chance(0.5) ? client.put(key, "1", options) : client.add(key, 1, options);
+      calls.push(attempt(call).then(({ status }) => void statuses.set(key, status)));
+    }
+  }
+  await Promise.all(calls);
+  return async (client) => {
+    const stored = await listing(stack, client, prefix);
+    for (const [key, status] of statuses) {
+      const times = stored.get(key)?.version ?? 0;
+      stack.count(`burst: ${status}`);
+      if (status === "fail" && times > 0) stack.violation(`the write of ${key} ended with NothingHappened, and was applied`);
+      if (status === "ok" && times === 0) stack.violation(`the acknowledged write of ${key} is lost`);
+      if (times > 1) stack.violation(`the write of ${key} was applied ${times} times`);
+    }
+  };
+};
