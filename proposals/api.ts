@@ -248,6 +248,7 @@ export type Replica = {
     readonly timeoutMs: number;
     readonly check: () => Promise<void>;
     readonly forgetting?: true | undefined;
+    readonly onPhase?: () => void;
   }): Promise<Epoch>;
   /** Asks which replica of which cluster answers at an address. @throws PeerUnreachable */
   healthCheck(url: string): Promise<{

@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import type { FastifyBaseLogger, FastifyError, FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { unknownName } from "../../input/nearest-name.ts";
 import { about } from "../../proposals/core/log-subject.ts";
-import type { Random } from "../../proposals/ports.ts";
+import { type Random, StoreInDoubt } from "../../proposals/ports.ts";
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
@@ -90,6 +90,7 @@ export function createErrorNaming({ random, log }: { readonly random: Random; re
     const { instance } = known?.details ?? {};
     if (typeof instance === "number") request.instance = instance as InstanceId;
     if (known !== null) return known;
+    if (error instanceof StoreInDoubt) return inDoubt(request.method);
     const id = random.id();
     const { method, route } = request;
     about(log, { instance: request.instance }).error({ err: error, id, method, route }, "a request failed with an unexpected error");
@@ -176,4 +177,11 @@ function clientError(code: string | undefined): readonly [ErrorCode, string] {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") return ["requestTimeout", "the request did not arrive in time"];
   if (code === "HPE_HEADER_OVERFLOW") return ["tooLarge", "the request's line and headers are too large"];
   return ["badRequest", "this is not a well-formed HTTP request"];
+}
+
+/** Losing the store in the middle of a transaction is an outage, not a bug. A GET changes no key, so it can be retried elsewhere. */
+function inDoubt(method: string): EpoxyError {
+  const what = "this datacenter lost the connection to its store during the request";
+  if (method === "GET") return new EpoxyError("notReady", `${what}: retry, here or at another datacenter`);
+  return new EpoxyError("outcomeUnknown", `${what}, so it may have been applied`);
 }

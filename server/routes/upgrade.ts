@@ -15,6 +15,10 @@ type Deps = Pick<AppDeps, "replica" | "clock">;
 export async function upgradeFormat({ replica, clock }: Deps, others: Others, timeoutMs: number, forgetting?: true) {
   const endMs = clock.monotonicMs() + timeoutMs;
   let isBegun = false;
+  let isFreezing = false;
+  const onPhase = () => {
+    isFreezing ||= isBegun;
+  };
   const check = async () => {
     // Read by consensus, because a member may have been added just now.
     const { members } = await replica.changeMembers(() => null, endMs - clock.monotonicMs());
@@ -29,11 +33,11 @@ export async function upgradeFormat({ replica, clock }: Deps, others: Others, ti
     );
   };
   try {
-    const epoch = await replica.upgradeFormat({ timeoutMs, check, forgetting });
+    const epoch = await replica.upgradeFormat({ timeoutMs, check, forgetting, onPhase });
     return { format: replica.report().format, epoch };
   } catch (error) {
-    // `away` says that too few voters were there to begin. With another code this replica may not begin an epoch at all.
-    const isOver = !(error instanceof EpoxyError) || error.details["away"] !== undefined || error.code === "notReady";
+    // `away` says that too few voters were there to begin. Before the first phase, notReady says that this replica does not vote.
+    const isOver = !(error instanceof EpoxyError) || error.details["away"] !== undefined || (error.code === "notReady" && !isFreezing);
     if (!isBegun || isOver) throw error;
     const why = `${error.message}. The cluster may still get format ${formats.newest}: ask again, which does no harm`;
     throw new EpoxyError("outcomeUnknown", why, {}, { cause: error });
