@@ -2,11 +2,13 @@
  * Makes the data of the build in which it runs. Copy `make.ts` and `sites.ts` into `test/stored/` of a checkout of the commit and run
  * `npm ci && node --import tsx test/stored/make.ts COMMIT`. Then the new folder COMMIT belongs here.
  */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { brotliCompressSync, constants } from "node:zlib";
 import { Redis } from "ioredis";
 import type { Key, ReplicaId } from "../../protocol/types.ts";
+import { restore } from "../../server/backup/restore.ts";
 import { withLimits } from "../support/limits.ts";
 import { until } from "../support/memory-cluster.ts";
 import { DELETED, FORGOTTEN, LAST, look, ONCE, openSites, type Site, type Stored } from "./sites.ts";
@@ -15,7 +17,10 @@ const folder = process.argv[2] as string;
 const empty = async () => {};
 const ends: (() => Promise<void>)[] = [];
 const takenMs = Date.now();
-const { cluster, sites } = await openSites({ after: (end) => ends.push(end) }, [empty, empty, empty, empty], Date.now);
+const t = { after: (end: () => Promise<void>) => ends.push(end) };
+// In a build that takes the token base from the clock, the cluster is a restored one, so that its data and backup have such a base.
+const hasTokenBase = existsSync(new URL("../../protocol/tokens.ts", import.meta.url));
+const { cluster, sites } = await openSites(t, [hasTokenBase ? restoreEmptyCluster : empty, empty, empty, empty], Date.now);
 const [one, two] = sites as [Site, Site];
 const voters = (...ids: number[]) => cluster.replica(1).changeVoters(ids as ReplicaId[], { timeoutMs: 15_000 });
 
@@ -110,6 +115,13 @@ mkdirSync(folder, { recursive: true });
 writeFileSync(join(folder, "data.br"), data);
 writeFileSync(join(folder, "stored.json"), `${JSON.stringify(stored, null, 1)}\n`);
 for (const end of ends) await end();
+
+async function restoreEmptyCluster({ url }: Site["redis"]): Promise<void> {
+  const old = await openSites(t, [empty], Date.now);
+  await old.cluster.begin();
+  const bytes = new Uint8Array(await (await fetch(`${old.sites[0]?.url}/v1/backup`)).arrayBuffer());
+  await restore({ name: "a backup", read: () => Readable.from([bytes]) }, url, () => {});
+}
 
 /** As the replica workflow does. @returns where it is after so many pages */
 async function copy(site: number, from: string, pages = Number.POSITIVE_INFINITY): Promise<string> {

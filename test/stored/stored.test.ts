@@ -25,6 +25,7 @@ for (const name of builds) {
     return data.subarray(at, at + length);
   });
   const backup = parts.pop() as Buffer;
+  const { tokenBase } = JSON.parse(backup.subarray(0, backup.indexOf("\n")).toString()) as { tokenBase?: number };
   const startMs = performance.now();
   /** Idempotency keys are forgotten after a day. */
   const wallMs = () => Math.round(takenMs + performance.now() - startMs);
@@ -46,6 +47,7 @@ for (const name of builds) {
     assert.deepEqual(await two.client.add("once", 1, { idempotencyKey: ONCE }), stored.once);
 
     await writeForgotten(two, stored);
+    if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
     await three.client.put("text", "new", { ifVersion: 1 });
     assert.equal((await one.client.get("text"))?.value, "new");
     let copied = 0;
@@ -71,7 +73,14 @@ for (const name of builds) {
     await cluster.begin();
     assert.deepEqual(asThen(await keysOf(sites[0] as Site), stored.seen.keys), stored.seen.keys);
     await writeForgotten(sites[0] as Site, stored);
+    assert.ok((await tokenBaseAt(sites[0] as Site)) > (tokenBase ?? 0));
   });
+}
+
+async function tokenBaseAt({ client }: Site): Promise<number> {
+  const lease = await client.lease();
+  await lease.end();
+  return lease.tokenBase;
 }
 
 /** No version comes again: spec/FORGETTING.md. */
