@@ -30,6 +30,10 @@ const pollMs = { first: 10, cap: 250 };
 const leftoversAfterMs = 2_000;
 /** Its name has our pid, so that nested locks do not overwrite each other's. */
 const marker = `_EPOXY_LOCK_${process.pid}`;
+const spawnFailures: Readonly<Record<string, string>> = {
+  ENOENT: "command not found. Check its name, PATH, and the #! line of a script",
+  EACCES: "permission denied. Check that it is an executable file",
+};
 
 export function startJob([program = "", ...args]: readonly string[], { env, stdio, onLeftovers }: JobOptions): Job {
   const detached = !hasTerminal();
@@ -37,7 +41,8 @@ export function startJob([program = "", ...args]: readonly string[], { env, stdi
   const { pid } = child;
   const exited = once(child, "exit").then(
     ([code, name]) => (code as number | null) ?? 128 + constants.signals[name as NodeJS.Signals],
-    (error: Error) => Promise.reject(new CommandError(`cannot run ${program}: ${error.message}`)),
+    (error: NodeJS.ErrnoException) =>
+      Promise.reject(new CommandError(`cannot run ${program}: ${spawnFailures[error.code ?? ""] ?? error.message}`)),
   );
   if (pid === undefined) return { signal: () => undefined, done: exited };
   const guard = detached ? startGuard(pid) : null;

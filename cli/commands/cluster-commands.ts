@@ -32,11 +32,12 @@ export function registerClusterCommands(program: Command): void {
     .description("write a backup (- for standard input) into an empty Redis, to start a new cluster with it")
     .option("--redis <url>", "the empty Redis, with appendonly yes and appendfsync always (or EPOXY_REDIS, or REDIS_URL)")
     .option("--bump-versions <n>", "add this to the version of every key, so that versions read after the backup do not match again")
-    .option("--tokens-above <token>", "issue only fencing tokens above this one; needed only if a clock is or was wrong")
+    .option("--tokens-above <token>", "issue only fencing tokens above this one; rarely needed (see below)")
     .option("--json", "print JSON")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy restore epoxy.backup --redis redis://127.0.0.1:6379 && epoxy server --bootstrap --redis redis://127.0.0.1:6379\n  gzip -dc epoxy.backup.gz | epoxy restore - --redis redis://127.0.0.1:6379",
+      "\nFencing tokens of the new cluster start from its clock. Use --tokens-above if that clock is or was\nwrong, or if an earlier restore used --tokens-above or a large --bump-versions.\n" +
+        "\nExamples:\n  epoxy restore epoxy.backup --redis redis://127.0.0.1:6379 && epoxy server --bootstrap --redis redis://127.0.0.1:6379\n  gzip -dc epoxy.backup.gz | epoxy restore - --redis redis://127.0.0.1:6379",
     )
     .action(async (file, options) => (await import("./restore.ts")).restore(file, options));
   program

@@ -32,7 +32,7 @@ export function registerDataCommands(program: Command): void {
     .action(async (...all) => (await import("./get.ts")).get(...all));
   withKey(program.command("del <key>"))
     .description("delete a key, or all keys with a prefix")
-    .option("--prefix", "delete every key that begins with <key>, page by page: this is not atomic")
+    .option("--prefix", "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key")
     .option("--if-exists", "exit with 3 if the key is absent")
     .option("--if-version <version>", "write only if the key has this version")
     .option("--idempotency-key <key>", "a repetition with the same idempotency key returns the first result")

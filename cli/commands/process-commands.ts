@@ -70,7 +70,8 @@ export function registerProcessCommands(program: Command): void {
     .option("--data <dir>", "keep the state in this folder, and continue from it (default: a new temporary folder)")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy dev\n  epoxy dev --datacenters 5 --wan CA,VA,EU,OR,JP\n  epoxy dev --data ./cluster --no-restart --json",
+      "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
+        "\nExamples:\n  epoxy dev\n  epoxy dev --datacenters 5 --wan CA,VA,EU,OR,JP\n  epoxy dev --data ./cluster --no-restart --json",
     )
     .action(async (_options, command: Command) => (await import("./dev.ts")).dev(command.opts()));
   program

@@ -30,7 +30,7 @@ test("a lock is held while its command runs, which gives the exit code", async (
   assert.equal(await cluster.read(2, "report"), null);
   const missing = await runCli([...at(3), "lock", "report", "--", "no-such-program"], { env });
   assert.equal(missing.code, 1);
-  assert.match(missing.stderr, /cannot run no-such-program/);
+  assert.match(missing.stderr, /cannot run no-such-program: command not found/);
   await until("the lock is free", async () => (await cluster.read(1, "report")) === null);
 });
 
