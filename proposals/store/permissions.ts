@@ -1,6 +1,7 @@
 /** The Redis ACL that the store needs, and the check of an installed Redis against it. deploy/redis/users.acl must equal `aclFile()`. */
 import { type AsDefaultUser, type Call, DEFAULT_USER_LINE, defaultUserMay } from "./durability.ts";
 import { KEY_PREFIXES, LEASE_PREFIX } from "./keys.ts";
+import { isNoPermission } from "./redis-trouble.ts";
 
 /**
  * Each command of the `epoxy` user, with arguments for a dry run. null: it is not checked here, because only some URLs need it, Redis always
@@ -102,7 +103,7 @@ async function missingRules(call: Call): Promise<string[]> {
   try {
     allowed = (await call("EVAL", DRY_RUN, "0", JSON.stringify(PROBES.map(({ command }) => command)))) as number[];
   } catch (error) {
-    if ([error, (error as Error).cause].some((each) => each instanceof Error && each.message.startsWith("NOPERM"))) return ["+eval"];
+    if (isNoPermission(error)) return ["+eval"];
     throw error;
   }
   const missing = PROBES.filter((_, i) => allowed[i] !== 1).map(({ rule }) => rule);

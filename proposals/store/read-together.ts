@@ -4,8 +4,12 @@ type Read = (names: readonly string[]) => Promise<(Uint8Array | null)[]>;
 /** At most this many names in one command: values may be large, and the answer must come within the command's timeout. */
 const NAMES_MAX = 100;
 
-/** Calls `read` once for all calls of the same turn, with each name once. Every name is read after it was asked for. */
-export function readTogether(read: Read): Read {
+/**
+ * Calls `read` once for all calls of the same turn, with each name once. Every name is read after it was asked for.
+ *
+ * @param isOfOneName whether a single name can cause this error. Each call is then retried alone, so that only its own names can fail it
+ */
+export function readTogether(read: Read, isOfOneName: (error: unknown) => boolean = () => false): Read {
   let places = new Map<string, number>();
   let found: Promise<(Uint8Array | null)[]> | null = null;
   return async (names) => {
@@ -23,7 +27,12 @@ export function readTogether(read: Read): Read {
       places.set(name, place);
       return place;
     });
-    const all = await found;
-    return mine.map((place) => all[place] ?? null);
+    try {
+      const all = await found;
+      return mine.map((place) => all[place] ?? null);
+    } catch (error) {
+      if (!isOfOneName(error)) throw error;
+      return read(names);
+    }
   };
 }

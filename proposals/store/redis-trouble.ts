@@ -56,3 +56,8 @@ export function troubleOf(error: unknown): string {
 export function isLoading(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith("LOADING");
 }
+
+/** Whether the ACL refused the command or one of its keys. The sender wraps Redis's error as a cause. */
+export function isNoPermission(error: unknown): boolean {
+  return error instanceof Error && (error.message.startsWith("NOPERM") || isNoPermission(error.cause));
+}

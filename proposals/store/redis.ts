@@ -12,6 +12,7 @@ import type { Argument } from "./redis-command.ts";
 import type { RedisStoreOptions } from "./redis-options.ts";
 import { askAsDefaultUser } from "./redis-probe.ts";
 import { createSender, type Sender } from "./redis-sender.ts";
+import { isNoPermission } from "./redis-trouble.ts";
 import { parseRedisUrl } from "./redis-url.ts";
 import { readShort, type Script, scriptsFor } from "./scripts.ts";
 import { sealing } from "./sealing.ts";
@@ -94,7 +95,7 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
   return {
     processId,
     ready: sender.isReachable,
-    read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[]),
+    read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[], isNoPermission),
     async readShort(names) {
       const found = (await run({ source: readShort, keys: names.map(key) }, SHORT_BYTES)) as Buffer[];
       return found.map((bytes) => (bytes.length === 0 ? null : bytes));

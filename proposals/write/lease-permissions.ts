@@ -28,6 +28,7 @@ async function maintainsExistingLeases(ctx: Context, commands: readonly Command[
   return leases.length === commands.length && (await ctx.store.read("lease", leases)).some((lease) => lease !== null);
 }
 
+/** `reason` tells clients that this is no outage, which would end without an operator. */
 function refusal(problem: string): EpoxyError {
-  return new EpoxyError("notReady", `${problem} Nothing was proposed.`);
+  return new EpoxyError("notReady", `${problem} Nothing was proposed.`, { reason: "redisPermissions" });
 }

@@ -1,6 +1,6 @@
 /** Tracks the permissions that this datacenter's Redis lacks, and which other datacenters cannot store leases. */
 import type { ReplicaReport } from "../../proposals/api.ts";
-import type { Logger, StorePermissions } from "../../proposals/ports.ts";
+import { type Logger, PeerRefused, type StorePermissions } from "../../proposals/ports.ts";
 import type { PermissionProblem } from "../../proposals/store/permissions.ts";
 import { within } from "../../proposals/timers.ts";
 import type { Member } from "../../protocol/types.ts";
@@ -38,8 +38,11 @@ export function createPermissions({ log, check, report, leaseProblemAt }: Permis
 
   async function ask(member: Member): Promise<void> {
     const before = peerProblems.get(member.id) ?? null;
-    const said = await leaseProblemAt(member).catch(() => null);
-    const problem = said === null ? null : `Datacenter ${member.id} (${member.name}) cannot store leases. It reports: ${said}`;
+    const problem = await leaseProblemAt(member).then(
+      (said) => (said === null ? null : `Datacenter ${member.id} (${member.name}) cannot store leases. It reports: ${said}`),
+      // An older build answers 404. After any other failure the last result stays, because one lease would block that datacenter.
+      (error: unknown) => (error instanceof PeerRefused && error.status === 404 ? null : (peerProblems.get(member.id) ?? null)),
+    );
     if (problem !== null && problem !== before) log.warn({}, `new leases are refused. ${problem}`);
     peerProblems.set(member.id, problem);
   }

@@ -1,7 +1,7 @@
 /** A cluster in this process: real replicas over memory stores, in-process peers with links that can be cut, the real clock. */
 import assert from "node:assert/strict";
 import type { ProposeAnswer, Replica } from "../../proposals/api.ts";
-import { type Clock, type Peers, PeerUnreachable, type Store } from "../../proposals/ports.ts";
+import { type Clock, type Peers, PeerUnreachable, type Store, type StorePermissions } from "../../proposals/ports.ts";
 import { createReplica } from "../../proposals/replica.ts";
 import { createStop, type StopSignal } from "../../proposals/stop.ts";
 import { createMemoryDisk, type MemoryDisk, type MemoryHooks, type MemoryStore, openMemoryStore } from "../../proposals/store/memory.ts";
@@ -48,6 +48,7 @@ type StartOptions = {
   readonly loops?: "all" | "sync";
   readonly store?: (store: Store) => Store;
   readonly cacheEntriesMax?: number;
+  readonly permissions?: StorePermissions;
 };
 
 export type MemoryCluster = Awaited<ReturnType<typeof createMemoryCluster>>;
@@ -137,7 +138,7 @@ export async function createMemoryCluster({
 
   async function start(
     number: number,
-    { name = `site-${number}`, loops = "all", store: wrap = (store) => store, ...cache }: StartOptions = {},
+    { name = `site-${number}`, loops = "all", store: wrap = (store) => store, permissions, ...cache }: StartOptions = {},
   ): Promise<Process> {
     const site = siteOf(number);
     const store = openMemoryStore({
@@ -173,6 +174,7 @@ export async function createMemoryCluster({
     const replica: Replica = createReplica(
       {
         store: wrap(store),
+        ...(permissions === undefined ? {} : { permissions }),
         peers: peersOf(site, () => replica),
         clock: { ...clock, wallMs: () => wallMs(number), busyShare },
         random: systemRandom,
