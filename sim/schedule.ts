@@ -7,8 +7,11 @@ export type Schedule = {
   nowMs(): number;
   after(delayMs: number, run: () => void): Event;
   cancel(event: Event): void;
-  /** Runs events until there is a verdict, or none left. Resolves with whether `done` said so. */
-  run(done: () => boolean): Promise<boolean>;
+  /**
+   * Runs events until there is a verdict, or none left. Resolves with whether `done` said so.
+   * @param turnsAtOnce a `setImmediate` in the simulated code is delayed by up to this many events
+   */
+  run(done: () => boolean, turnsAtOnce?: number): Promise<boolean>;
   /** Events that have happened. */
   count(): number;
 };
@@ -68,7 +71,7 @@ export function createSchedule(): Schedule {
       cancelled++;
       tidy();
     },
-    run(done) {
+    run(done, turnsAtOnce = TURNS) {
       return new Promise((resolve, reject) => {
         let over = false;
         const turn = () => {
@@ -84,7 +87,7 @@ export function createSchedule(): Schedule {
           }
         };
         const turns = () => {
-          for (let i = 0; i < TURNS; i++) setImmediate(turn);
+          for (let i = 0; i < turnsAtOnce; i++) setImmediate(turn);
           if (!over) setImmediate(turns);
         };
         turns();

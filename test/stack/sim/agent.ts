@@ -39,6 +39,8 @@ export function createAgent(runtime: Runtime, listeners: Listeners): Agent {
       if (!isWanted()) return fail("lost", new Error("the call has ended"));
       socket = listeners.connect(host);
       if (socket === null) return fail("lost", Object.assign(new Error("connection refused"), { code: "ECONNREFUSED" }));
+      // Not the end of the response, which never comes for a body that nobody reads.
+      socket.once("close", finish);
       begins();
       const length = request.body === undefined ? {} : { "content-length": Buffer.byteLength(request.body) };
       const headers = { host, ...length, ...request.headers };
@@ -47,7 +49,6 @@ export function createAgent(runtime: Runtime, listeners: Listeners): Agent {
         (response) => {
           response.on("error", (error) => fail("lost", error));
           response.on("end", () => idle.set(host, [...(idle.get(host) ?? []), runtime.nowMs() + KEEP_ALIVE_MS]));
-          response.on("close", finish);
           respond(response);
         },
       );

@@ -61,7 +61,8 @@ export async function simulate(world: World, shape: Shape, story: (stack: SimSta
     });
   try {
     while (!isOver && world.violation === null) {
-      await world.schedule.run(() => isOver || world.violation !== null || stack.servers.isOutdated());
+      // One event at a time, because backups and watches yield with setImmediate, which must take next to no virtual time.
+      await world.schedule.run(() => isOver || world.violation !== null || stack.servers.isOutdated(), 1);
       await stack.servers.update();
     }
   } catch (error) {
