@@ -4,7 +4,7 @@ import type { Stack } from "./stack.ts";
 
 const KINDS = { pause: 35, partition: 20, crash: 15, slowConnects: 30 } as const;
 /** Longer than every client-side timeout, so a client that stays at the partitioned datacenter is noticed. */
-const LONG_PARTITION_MS = 26_000;
+const LONG_PARTITION_MS = 30_000;
 
 /** Starts faults for `ms`. Resolves when the last one has ended. */
 export async function injectFaults(stack: Stack, dice: Dice, { ms, longPartition }: { ms: number; longPartition: boolean }): Promise<void> {

@@ -3,8 +3,9 @@ import type { Client, Holding } from "../../../client/client.ts";
 import type { Holdings } from "./holdings.ts";
 import { type Actor, attempt, eventually, insist, type Work } from "./work.ts";
 
-/** A client that keeps getting responses for this many seconds is connected, and must have noticed a change. */
-const CONNECTED_SECONDS = 18;
+/** A client that keeps getting prompt responses for this long is connected, and must have noticed a change. */
+const CONNECTED_MS = 18_000;
+const PROMPT_MS = 2_000;
 
 /** Three clients contend for one lock. Its name is the same after a restore, so that tokens are compared across it. */
 export function contenders(holdings: Holdings, name: string): Actor {
@@ -101,12 +102,15 @@ export const handovers: Actor = async (work) => {
 
 /** Whether the client goes on getting responses without noticing. Only consecutive responses count, so that outages are excused. */
 async function staysUnaware({ stack }: Work, client: Client, key: string, hasNoticed: () => boolean): Promise<boolean> {
-  for (let seconds = 0; seconds < CONNECTED_SECONDS; ) {
-    for (let i = 0; i < 10 && !hasNoticed(); i++) await stack.runtime.sleep(100);
+  const { runtime } = stack;
+  for (let sinceMs = runtime.nowMs(); runtime.nowMs() - sinceMs < CONNECTED_MS; ) {
+    for (let i = 0; i < 10 && !hasNoticed(); i++) await runtime.sleep(100);
     if (hasNoticed()) return false;
+    const startMs = runtime.nowMs();
     const read = await attempt(client.get(key));
     // After a write with an unknown outcome, a standby may have to wait for the expiry of its own earlier lease.
-    seconds = read.status === "ok" && read.value?.value !== "leader" ? seconds + 1 : 0;
+    const isExcused = read.status !== "ok" || read.value?.value === "leader" || runtime.nowMs() - startMs > PROMPT_MS;
+    if (isExcused) sinceMs = runtime.nowMs();
   }
   return !hasNoticed();
 }
