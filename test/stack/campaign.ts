@@ -29,6 +29,8 @@ type Round = {
   /** The name of the lock that all rounds contend for. */
   readonly lock: string;
   readonly keepBackup: (backup: Uint8Array) => void;
+  /** How many standbys wait, each for a key of its own. Default: one. */
+  readonly standbys?: number;
   /** The workload runs until this ends, or calls `stop`. */
   readonly during: (stop: () => void) => Promise<void>;
 };
@@ -54,7 +56,10 @@ export async function runCampaign(stack: Stack, dice: Dice, plan: Plan): Promise
     const keepBackup = (taken: Uint8Array) => {
       if (round === 0) backup = taken;
     };
-    await runRound(stack, dice.fork(`round ${round}`), { prefix: `${plan.prefix}${round}/`, clients, holdings, lock, keepBackup, during });
+    // With several, one is likely to be waiting at the datacenter that is partitioned.
+    const standbys = plan.longPartition && round === 0 ? 4 : 1;
+    const prefix = `${plan.prefix}${round}/`;
+    await runRound(stack, dice.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys });
     await Promise.all(clients.map((client) => client.close()));
   }
 }
@@ -64,9 +69,14 @@ export function connectAll(stack: Stack): Client[] {
   return [1, 2, 3].map((first) => stack.connect(first));
 }
 
-export async function runRound(stack: Stack, dice: Dice, { prefix, clients, holdings, lock, keepBackup, during }: Round): Promise<void> {
+export async function runRound(
+  stack: Stack,
+  dice: Dice,
+  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1 }: Round,
+): Promise<void> {
   const actors: Record<string, Actor> = {
-    ...{ history, outcomes, prefixes, bulk, watchers, leases, handovers },
+    ...{ history, outcomes, prefixes, bulk, watchers, leases },
+    ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
     contenders: contenders(holdings, lock),
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),

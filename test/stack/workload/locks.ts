@@ -71,10 +71,15 @@ export const handovers: Actor = async (work) => {
   const name = `${work.prefix}leader`;
   const over = new AbortController();
   let observed: unknown;
+  const seen = { changes: 0, handovers: 0 };
   const observer = work.client();
   const observing = insist(stack, async () => {
-    for await (const value of observer.leader(name, { signal: over.signal })) observed = value;
+    for await (const value of observer.leader(name, { signal: over.signal })) {
+      observed = value;
+      seen.changes++;
+    }
   });
+  const checking = checkObserver(work, observer, seen);
   let leader = null as Holding | null;
   while (!work.stopped.aborted) {
     const client = work.client();
@@ -89,8 +94,11 @@ export const handovers: Actor = async (work) => {
     const won = await waiting;
     if (won.status !== "ok" && !work.stopped.aborted) stack.violation(`a standby without waitMs gave up: ${won.error.message}`);
     leader = won.status === "ok" ? won.value : null;
-    if (hasResigned) stack.count("lock: handover");
+    if (!hasResigned || leader === null) continue;
+    stack.count("lock: handover");
+    seen.handovers++;
   }
+  await checking;
   if (leader !== null) await attempt(leader.end());
   return async (client) => {
     await insist(stack, () => client.put(name, "last"));
@@ -99,6 +107,17 @@ export const handovers: Actor = async (work) => {
     await observing;
   };
 };
+
+/** `leader()` must not stay silent while leaders come and go. */
+async function checkObserver(work: Work, client: Client, seen: Readonly<{ changes: number; handovers: number }>): Promise<void> {
+  while (!work.stopped.aborted) {
+    const before = { ...seen };
+    // The first handover may have been reported already.
+    while (seen.handovers < before.handovers + 2 && seen.changes === before.changes) if (!(await work.rest(500))) return;
+    if (await staysUnaware(work, client, `${work.prefix}absent`, () => seen.changes > before.changes || work.stopped.aborted))
+      work.stack.violation(`leader() reports no change below ${work.prefix}, though its client is connected`);
+  }
+}
 
 /** Whether the client goes on getting responses without noticing. Only consecutive responses count, so that outages are excused. */
 async function staysUnaware({ stack }: Work, client: Client, key: string, hasNoticed: () => boolean): Promise<boolean> {
