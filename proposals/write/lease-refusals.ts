@@ -52,21 +52,23 @@ export function usesLeases(commands: readonly Command[]): boolean {
 
 /** @throws EpoxyError notReady in a cluster of an older format, tooLarge for a lease with too many keys */
 export async function refuseLeases(ctx: Context, commands: readonly Command[]): Promise<void> {
-  for (const command of commands) {
-    if (command.kind === "txn") await refuseLeases(ctx, command.commands);
+  const attached = new Map<LeaseId, number>();
+  for (const command of commands.flatMap((each): readonly (Command | SimpleCommand)[] => (each.kind === "txn" ? each.commands : [each]))) {
     if (!("lease" in command)) continue;
     assertLeases(ctx);
-    if (command.kind === "attach") await countKey(ctx, command.lease);
+    if (command.kind === "attach") attached.set(command.lease, (attached.get(command.lease) ?? 0) + 1);
   }
+  for (const [lease, keys] of attached) await countKeys(ctx, lease, keys);
 }
 
-async function countKey(ctx: Context, lease: LeaseId): Promise<void> {
+/** Counts the keys of a request together, because a recount from the store does not see the earlier commands of that request. */
+async function countKeys(ctx: Context, lease: LeaseId, added: number): Promise<void> {
   const counts = keysOf(ctx);
   let count = counts.get(lease) ?? 0;
   if (count >= limits.leaseKeysMax)
     count = (await ctx.store.stateNames({ prefix: attachmentPrefix(lease), after: null, limit: limits.leaseKeysMax })).length;
   counts.delete(lease);
-  counts.set(lease, count + 1);
+  counts.set(lease, count + added);
   // The leases that were used last are counted.
   if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
   if (count >= limits.leaseKeysMax)

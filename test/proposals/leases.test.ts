@@ -100,6 +100,20 @@ test("a lease has a time within bounds, and a limited number of keys", async (t)
   await assert.rejects(attach("d"), { code: "tooLarge" });
 });
 
+test("a recount of a lease's keys does not lose the keys of the request that causes it", async (t) => {
+  const cluster = await formed(t, { sites: 1 });
+  withLimits(t, { leaseKeysMax: 4 });
+  const replica = cluster.replica(1);
+  const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
+  const attach = (keys: string) => {
+    const commands = [...keys].map((key) => ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes("v") }) as const);
+    return replica.propose({ commands, idempotencyKey: null, timeoutMs });
+  };
+  // The repeated key is counted twice, as after a retry.
+  for (const keys of ["a", "a", "bcd"]) await attach(keys);
+  await assert.rejects(attach("e"), { code: "tooLarge" });
+});
+
 test("step 8: what passed before a renewal was seen never counts for it, however seldom the others are heard", () => {
   const { ctx, at } = loneContext();
   const lease = "1".repeat(32) as LeaseId;
