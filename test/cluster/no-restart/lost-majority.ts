@@ -7,10 +7,11 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
+import { asEpoxyUser } from "../../../cli/dev/redis-files.ts";
 import { type Answer, type Api, bodyOf, eventually, patienceMs } from "../../support/api.ts";
 import { launcher } from "../../support/cluster.ts";
 import { startDatacenter } from "../../support/datacenter.ts";
-import { startRedis } from "../../support/redis.ts";
+import { startShippedRedis } from "../../support/redis.ts";
 import { cluster, second } from "./cluster.ts";
 import { fourth } from "./takeover.ts";
 
@@ -62,9 +63,9 @@ describe("a majority is lost", () => {
     const told = JSON.parse(await epoxy("--api", alone().url, "--json", "backup", file)) as { keys: number; replica: number };
     assert.deepEqual([told.keys, told.replica], [kept.length, 3]);
 
-    const redis = await startRedis();
-    await epoxy("restore", file, "--redis", redis.url);
-    await assert.rejects(epoxy("restore", file, "--redis", redis.url), /is not empty/);
+    const redis = await startShippedRedis();
+    await epoxy("restore", file, "--redis", asEpoxyUser(redis.url));
+    await assert.rejects(epoxy("restore", file, "--redis", asEpoxyUser(redis.url)), /is not empty/);
     const restored = await startDatacenter(cluster, "again", { redis, serverArgs: ["--bootstrap", "--cluster", "restored"] });
     t.after(() => restored.end());
     const { api } = restored;
