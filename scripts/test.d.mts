@@ -5,6 +5,7 @@ export type Suite = {
   readonly concurrency: number;
   readonly minutesMax: number;
   readonly patient?: boolean;
+  readonly last?: boolean;
 };
 /** The suites of a run. `files` are paths below test/. */
 export function planSuites(files: readonly string[]): Suite[];

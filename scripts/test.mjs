@@ -16,13 +16,14 @@ const bin = (name) => join(root, "node_modules", ".bin", name);
 /**
  * Suites that start processes or take long, the longest first. They run after the others, two suites at a time, because their tests wait
  * most of the time. Those that are `patient` know no real time. They run beside all others, and get only the time of the processors that
- * nothing else needs, which may be little for long.
+ * nothing else needs, which may be little for long. One that is `last` keeps both processors busy, so it runs alone at the end.
  */
 const heavy = [
   { name: "cluster", minutesMax: 40, concurrency: 2 },
   { name: "workflows", minutesMax: 15, concurrency: 1 },
   { name: "browser", minutesMax: 15, concurrency: 1 },
   { name: "torture", minutesMax: 15, concurrency: 1 },
+  { name: "limits", minutesMax: 15, concurrency: 1, last: true },
   { name: "sim", minutesMax: 90, concurrency: 1, patient: true },
   { name: "explore", minutesMax: 90, concurrency: 1, patient: true },
   { name: "scenarios", minutesMax: 90, concurrency: 1, patient: true },
@@ -93,10 +94,11 @@ async function main([wanted = null, pattern = null]) {
       for (let suite = left.shift(); suite !== undefined; suite = left.shift()) await count(runSuite(suite, pattern));
     };
     const patient = runAll(suites.filter((suite) => suite.patient));
-    const left = suites.filter((suite) => !suite.patient);
+    const left = suites.filter((suite) => !suite.patient && !suite.last);
     if (wanted === null || wanted === "static") for (const check of staticChecks()) await count(runCheck(check));
     if (left[0]?.name === "unit") await count(runSuite(left.shift(), pattern));
     await Promise.all([patient, runAll(left), runAll(left)]);
+    await runAll(suites.filter((suite) => suite.last));
   }
   process.exitCode = exitCodeOf(total);
   console.log(summaryLine(total));

@@ -1,4 +1,4 @@
-/** A decided instance executes whatever it replaces. The limits are scaled down here; test/cluster/limits.test.ts has real sizes. */
+/** A decided instance executes whatever it replaces. The limits are scaled down here; test/limits/limits.test.ts has real sizes. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { withPrevious } from "../../proposals/execution/previous.ts";
