@@ -112,10 +112,11 @@ function run(what, program, args) {
 }
 
 /**
- * `npm ci --omit=dev` also runs `prepare`, but installs no compiler. Then an earlier build is kept. Packing without a compiler is an error.
+ * `npm ci --omit=dev`, and `npx epoxy` in a checkout that is not set up, also run `prepare`, but install no compiler. Then an earlier build
+ * is kept. Packing without a compiler is an error.
  */
 function isInstallWithoutCompiler() {
-  const isInstall = ["ci", "install"].includes(process.env.npm_command ?? "");
+  const isInstall = ["ci", "install", "exec"].includes(process.env.npm_command ?? "");
   return isInstall && !existsSync(join(root, "node_modules", ".bin", "tsc"));
 }
 
