@@ -6,6 +6,6 @@ export { bytes, codeOf, kindOf, type MemoryCluster, type Process, set, textOf } 
 
 const real = { clock: systemClock, random: systemRandom };
 
-export const formed: typeof virtual.formed = (t, options) => virtual.formed(t, { ...options, ...real });
-export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) => virtual.createMemoryCluster({ ...options, ...real });
+export const formed: typeof virtual.formed = (t, options) => virtual.formed(t, { ...real, ...options });
+export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) => virtual.createMemoryCluster({ ...real, ...options });
 export const until = virtual.untilOn(systemClock);
