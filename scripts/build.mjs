@@ -1,12 +1,15 @@
-// Compiles the TypeScript to dist/, copies all other files, and bundles packages and workflows. Plain Node.
-import { spawnSync } from "node:child_process";
+// Compiles the TypeScript to dist/, copies all other files, and bundles the workflows and the client. Plain Node.
+// It does not check types: `npm run check` does.
+import { execFile, execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, extname, join, relative } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const dist = join(root, "dist");
+const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
 /** The folders that run in production. tsconfig.build.json names the same ones. */
 const folders = ["input", "protocol", "proposals", "activities", "workflows", "server", "client", "cli", "bench", "sim", "lab"];
 /** Other files that change the result of a build. */
@@ -15,10 +18,10 @@ const inputs = [
   "npm-shrinkwrap.json",
   "tsconfig.json",
   "tsconfig.build.json",
+  "epoxy-client/tsconfig.json",
   "scripts/build.mjs",
-  "scripts/bundle-packages.mjs",
+  "scripts/bundle-client.mjs",
   "scripts/bundle-workflows.mjs",
-  "scripts/part-of-undici.mjs",
 ];
 const copied = ["scripts/options.mjs", "scripts/tools.mjs"];
 /**
@@ -35,17 +38,34 @@ export function distIsCurrent() {
 }
 
 /**
- * Builds everything in another folder, and then replaces dist/. A process that starts in the meantime finds a complete old or new build.
+ * Runs this script, for callers that cannot await.
+ *
+ * @throws Error with the output of the step that failed
  */
 export function build() {
+  execFileSync(process.execPath, [fileURLToPath(import.meta.url), "--force"], { stdio: "pipe" });
+}
+
+/**
+ * Builds everything in another folder, and then replaces dist/. A process that starts in the meantime finds a complete old or new build.
+ */
+async function buildDist() {
+  if (!existsSync(tsc)) throw new Error("the compiler is not installed: run npm run setup");
   const next = join(root, "node_modules", ".cache", "epoxy", `dist-${process.pid}`);
   const made = fingerprint();
   rmSync(next, { recursive: true, force: true });
+  mkdirSync(next, { recursive: true });
   try {
-    run("tsc", join(root, "node_modules", ".bin", "tsc"), ["-p", "tsconfig.build.json", "--outDir", next]);
+    // Waits for all steps even if one fails, so that none writes to the folder after its removal.
+    const results = await Promise.allSettled([
+      run("bundling the workflows", [join(root, "scripts", "bundle-workflows.mjs"), join(next, "workflow-bundle.js")]),
+      run("compiling", [tsc, "-p", "tsconfig.build.json", "--outDir", next]),
+      // Only the client can be imported from the package, so only it needs declarations.
+      run("writing the client's types", [tsc, "-p", "epoxy-client", "--outDir", next]),
+      writeClientBundles(join(next, "client-bundles")),
+    ]);
+    for (const result of results) if (result.status === "rejected") throw result.reason;
     copyAssets(next);
-    run("the bundle of the packages", process.execPath, [join(root, "scripts", "bundle-packages.mjs"), next]);
-    bundleWorkflows(next);
     writeFileSync(join(next, ".stamp"), `${made}\n`);
     rmSync(`${next}-old`, { recursive: true, force: true });
     if (existsSync(dist)) renameSync(dist, `${next}-old`);
@@ -77,7 +97,12 @@ function fingerprint() {
   return hash.digest("hex");
 }
 
-/** All files of a folder, except documents and measured results, which are not part of a build. */
+/**
+ * All files of a folder, except documents and measured results, which are not part of a build.
+ *
+ * @param {string} folder
+ * @returns {string[]}
+ */
 function filesUnder(folder) {
   if (!existsSync(folder) || folder === measured) return [];
   const entries = readdirSync(folder, { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -85,7 +110,11 @@ function filesUnder(folder) {
   return found.filter((file) => extname(file) !== ".md");
 }
 
-/** Copies the files that tsc does not handle: Lua scripts, wire schemas, generated JavaScript, web pages. */
+/**
+ * Copies the files that tsc does not handle: Lua scripts, wire schemas, generated JavaScript, web pages.
+ *
+ * @param {string} target
+ */
 function copyAssets(target) {
   const assets = folders
     .flatMap((folder) => filesUnder(join(root, folder)))
@@ -97,18 +126,31 @@ function copyAssets(target) {
   }
 }
 
-/** The bundler always writes to dist/, so its result is copied from there. */
-function bundleWorkflows(target) {
-  const script = join(root, "scripts", "bundle-workflows.mjs");
-  if (!existsSync(script)) return;
-  run("the bundle of the workflows", process.execPath, [script]);
-  cpSync(join(dist, "workflow-bundle.js"), join(target, "workflow-bundle.js"));
+/**
+ * The imports are dynamic because `epoxy` loads this script at every start, also where no development dependency is installed.
+ *
+ * @param {string} outdir
+ */
+async function writeClientBundles(outdir) {
+  const [esbuild, { bundleClient }] = await Promise.all([import("esbuild"), import("./bundle-client.mjs")]);
+  const undici = createRequire(import.meta.url).resolve("undici");
+  await bundleClient({ build: esbuild.build, undici, entry: join(root, "client", "client.ts"), outdir });
 }
 
-function run(what, program, args) {
-  const { error, status, stdout, stderr } = spawnSync(program, args, { cwd: root, encoding: "utf8" });
-  if (error !== undefined) throw new Error(`${what} cannot be run (${error.message}): run npm run setup`);
-  if (status !== 0) throw new Error(`${what} failed\n${`${stdout}${stderr}`.trim()}`);
+/**
+ * Runs a step in a Node process of its own.
+ *
+ * @param {string} step
+ * @param {string[]} args
+ * @returns {Promise<void>}
+ */
+function run(step, args) {
+  return new Promise((resolve, reject) => {
+    execFile(process.execPath, args, { cwd: root }, (error, stdout, stderr) => {
+      if (error === null) resolve();
+      else reject(new Error(`${step} failed\n${`${stdout}${stderr}`.trim() || error.message}`));
+    });
+  });
 }
 
 /**
@@ -117,7 +159,7 @@ function run(what, program, args) {
  */
 function isInstallWithoutCompiler() {
   const isInstall = ["ci", "install", "exec"].includes(process.env.npm_command ?? "");
-  return isInstall && !existsSync(join(root, "node_modules", ".bin", "tsc"));
+  return isInstall && !existsSync(tsc);
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
@@ -128,10 +170,10 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   } else {
     const startedMs = Date.now();
     try {
-      build();
+      await buildDist();
       console.error(`build  dist/ (${((Date.now() - startedMs) / 1000).toFixed(1)} s)`);
     } catch (error) {
-      console.error(`build  failed: ${error.message}`);
+      console.error(`build  failed: ${error instanceof Error ? error.message : error}`);
       process.exitCode = 1;
     }
   }

@@ -1,21 +1,9 @@
-// Makes dist/workflow-bundle.js for the workers. Without it, each worker would spend seconds on bundling when it starts.
-import { mkdir, rename, writeFile } from "node:fs/promises";
+// Bundles the workflows into the file that the argument names. Without it, each worker would spend seconds on bundling when it starts.
+import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bundleWorkflowCode } from "@temporalio/worker";
 
-const root = new URL("../", import.meta.url);
-
-export async function bundleWorkflows() {
-  const { code } = await bundleWorkflowCode({ workflowsPath: fileURLToPath(new URL("workflows/index.ts", root)) });
-  await mkdir(new URL("dist/", root), { recursive: true });
-  const target = fileURLToPath(new URL("dist/workflow-bundle.js", root));
-  // Replaced by a rename, so that a worker that starts in the meantime finds a complete old or new bundle.
-  await writeFile(`${target}.new`, code);
-  await rename(`${target}.new`, target);
-  return target;
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  await bundleWorkflows();
-  console.log("dist/workflow-bundle.js written");
-}
+const [target] = process.argv.slice(2);
+if (target === undefined) throw new Error("no output file was given: run npm run build, which calls this script");
+const { code } = await bundleWorkflowCode({ workflowsPath: fileURLToPath(new URL("../workflows/index.ts", import.meta.url)) });
+writeFileSync(target, code);

@@ -1,13 +1,11 @@
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { inJson, note, room, write } from "../output.ts";
-import { keepHeapSmall } from "../small-heap.ts";
 import { createWaitLine } from "../wait-line.ts";
 import { pagesOf } from "./list.ts";
 
 /** Writes a line for each key. A version is left out, since it cannot be imported. */
 export const exportKeys = withClient<{ readonly base64?: boolean }>(async ({ client, options }, [text]) => {
-  keepHeapSmall();
   const progress = process.stderr.isTTY && !process.stdout.isTTY ? createWaitLine(process.stderr) : null;
   let keys = 0;
   try {

@@ -16,7 +16,6 @@ import { keyFromJson, leaseFromJson, presentValueFromJson } from "../../server/h
 import { withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { json, line, note } from "../output.ts";
-import { keepHeapSmall } from "../small-heap.ts";
 import { openSource, type Source } from "../source.ts";
 import { createWaitLine } from "../wait-line.ts";
 
@@ -38,7 +37,6 @@ const PATIENCE_MS = 60_000;
 const AGAIN_MS = 500;
 
 export const importKeys = withClient<{ readonly ifAbsent?: boolean }>(async ({ client, options, json: isJson }, [file = "-"]) => {
-  keepHeapSmall();
   const source = await openSource(file);
   const progress = !isJson && process.stderr.isTTY ? createWaitLine(process.stderr) : null;
   const counts: Counts = { written: 0, kept: 0, leased: 0 };

@@ -1,6 +1,6 @@
 /** The config file of a server or worker: JSON with the fields of docs/configuration.md. */
 import { type Static, type TSchema, Type } from "typebox";
-import { Compile } from "typebox/compile";
+import { Compile } from "typebox/schema";
 import { decodeText } from "../../input/decode.ts";
 import { parseJson } from "../../input/json.ts";
 import { nearestName } from "../../input/nearest-name.ts";
@@ -80,7 +80,7 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
   }
   const validator = Compile(FileSchema);
   if (validator.Check(json)) return json;
-  const errors = validator.Errors(json).filter(({ keyword }) => keyword !== "additionalProperties");
+  const errors = validator.Errors(json)[1].filter(({ keyword }) => keyword !== "additionalProperties");
   for (const { keyword, instancePath, message, params } of errors.slice(0, 20)) {
     const fields = instancePath.slice(1).split("/");
     const where = fields.join(".").slice(0, 80) || "the whole file";

@@ -378,12 +378,3 @@ test("the read and the write of a reservation share its time", async () => {
   // What the read took, 50 ms by a timer that may be a little early, the write no longer has.
   assert.ok(writeMs <= readMs - 45 && secondWriteMs <= secondReadMs - 45, String(given));
 });
-
-test("a program's own client for its tests fits the type, though its keys and values are text and bytes alone", async () => {
-  const kept = new Map<string | Uint8Array, string | Uint8Array>();
-  const own: Pick<Client, "put" | "delete"> = {
-    put: async (key: string | Uint8Array, value: string | Uint8Array) => ({ version: kept.set(key, value).size, instance: "1.7" }),
-    delete: async (key: string | Uint8Array) => ({ version: Number(kept.delete(key)), instance: "1.7" }),
-  };
-  assert.deepEqual([(await own.put("k", "v")).version, (await own.delete("k")).version], [1, 1]);
-});

@@ -14,5 +14,5 @@ test("the client's package has the version of Epoxy, and is built with the same 
   assert.deepEqual({ version, license, engines }, { version: small.version, license: small.license, engines: small.engines });
   const all = { ...whole.dependencies, ...whole.devDependencies };
   for (const [name, wanted] of Object.entries(small.devDependencies)) assert.equal(wanted, all[name], name);
-  assert.equal(small.dependencies, undefined);
+  assert.deepEqual(small.dependencies, { undici: `^${all.undici}` });
 });

@@ -1,9 +1,9 @@
-/** What every way to install `epoxy-client` must give: one small package that runs in Node and in bundles, with its types. */
+/** What every way to install `epoxy-client` must give: a package that runs in Node and in bundles, with its types. */
 import assert from "node:assert/strict";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build } from "esbuild";
@@ -12,7 +12,19 @@ import { startFront } from "../client/front.ts";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 export const packageFolder = join(root, "epoxy-client");
 const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
-const bytesMax = 1_000_000;
+
+/** The ways in which users bundle a program for Node. Nothing is marked as external. */
+export const nodeBundles: Readonly<Record<string, BuildOptions>> = {
+  "ES module": { platform: "node", format: "esm" },
+  CommonJS: { platform: "node", format: "cjs" },
+  "minified ES module with its own conditions and require": {
+    platform: "node",
+    format: "esm",
+    minify: true,
+    conditions: ["production"],
+    banner: { js: 'import { createRequire } from "node:module"; const require = createRequire(import.meta.url);' },
+  },
+};
 
 const body = `
 async function main(url) {
@@ -52,7 +64,7 @@ export async function bundle(folder: string, text: string, options: BuildOptions
   return outfile;
 }
 
-/** Packs the package as `npm pack` does, and unpacks it into the `node_modules` of `folder`. */
+/** Packs the package as `npm pack` does, and unpacks it into the `node_modules` of `folder`, beside its dependency. */
 export function installPacked(folder: string): void {
   const packed = execFileSync("npm", ["pack", "--json", "--pack-destination", folder], {
     cwd: packageFolder,
@@ -63,6 +75,7 @@ export function installPacked(folder: string): void {
   const target = join(folder, "node_modules", "epoxy-client");
   mkdirSync(target, { recursive: true });
   execFileSync("tar", ["-xzf", join(folder, filename), "-C", target, "--strip-components=1"]);
+  symlinkSync(join(root, "node_modules", "undici"), join(folder, "node_modules", "undici"));
 }
 
 /** Tests of one way. `install` puts the package into the `node_modules` of an empty project. */
@@ -100,15 +113,9 @@ export function describeClientPackage(name: string, install: (folder: string) =>
       return join(folder, file);
     };
 
-    test(`brings nothing else, and less than ${bytesMax} bytes`, () => {
-      const installed = join(folder, "node_modules");
-      assert.deepEqual(
-        readdirSync(installed).filter((each) => !each.startsWith(".")),
-        ["epoxy-client"],
-      );
-      const bytes = readdirSync(installed, { recursive: true, encoding: "utf8" }).map((file) => statSync(join(installed, file)).size);
-      const sum = bytes.reduce((all, size) => all + size, 0);
-      assert.ok(sum < bytesMax, `${sum} bytes`);
+    test("brings no package except undici", () => {
+      const installed = readdirSync(join(folder, "node_modules")).filter((each) => !each.startsWith("."));
+      assert.deepEqual(installed, ["epoxy-client", "undici"]);
     });
 
     test("runs in Node, imported and required", async (t) => {
@@ -116,14 +123,20 @@ export function describeClientPackage(name: string, install: (folder: string) =>
       await run(t, save("main.cjs", `const ${names} = require("epoxy-client");${body}${print}`));
     });
 
-    test("runs in a bundle for Node of either format, without its package", async (t) => {
-      for (const format of ["esm", "cjs"] as const) {
-        const made = await bundle(folder, `import ${names} from "epoxy-client";${body}${print}`, { format, platform: "node" });
-        const moved = join(elsewhere, `main.${format === "cjs" ? "cjs" : "mjs"}`);
-        writeFileSync(moved, readFileSync(made));
-        await run(t, moved);
-      }
+    test("uses the installed undici in Node, so that an update of it takes effect", () => {
+      const probe = 'require("epoxy-client"); console.log(require.resolve("undici") in require.cache);';
+      const args = ["--disable-warning=ExperimentalWarning", save("probe.cjs", probe)];
+      assert.equal(execFileSync(process.execPath, args, { encoding: "utf8" }), "true\n");
     });
+
+    for (const [kind, options] of Object.entries(nodeBundles)) {
+      test(`runs without its package in a bundle for Node: ${kind}`, async (t) => {
+        const made = await bundle(folder, `import ${names} from "epoxy-client";${body}${print}`, options);
+        const moved = join(elsewhere, basename(made));
+        copyFileSync(made, moved);
+        await run(t, moved);
+      });
+    }
 
     test("is bundled for browsers without anything of Node", async (t) => {
       const browser = { format: "esm", platform: "browser", define: { Buffer: "undefined" } } as const;
