@@ -5,7 +5,7 @@ import { frontierSlot } from "../../protocol/frontier.ts";
 import { removeMember } from "../../protocol/members.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { codeOf, createMemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { codeOf, createMemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const [one, two, three, four] = [1, 2, 3, 4] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId, ReplicaId];
 /** What would tell the others of it, or ask replica 3 for its report. */

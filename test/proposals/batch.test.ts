@@ -4,9 +4,9 @@ import { describe, test } from "node:test";
 import { StoreInDoubt } from "../../proposals/ports.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Command, Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { bytes, codeOf, formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { bytes, codeOf, formed, set, until } from "../support/virtual-cluster.ts";
 
 const many = (count: number) => Array.from({ length: count }, (_, index) => index);
 
@@ -55,7 +55,7 @@ describe("callers who come together", () => {
     // At first each pause ends with those of one moment; a whole one soon shows that more are coming.
     for (const moment of many(90)) {
       for (const index of many(6)) asked.push(cluster.propose(1, set(`k${moment}.${index}`, "v")));
-      await systemClock.sleep(5);
+      await virtualClock.sleep(5);
     }
     const answers = await Promise.all(asked);
     const momentsOf = new Map<number, Set<number>>();
@@ -113,7 +113,7 @@ describe("callers who come together", () => {
     const cluster = await formed(t);
     const racing = [1, 2, 3].map((site) => cluster.propose(site, set("hot", `${site}`)));
     // Site 1 has begun to send by then.
-    await systemClock.sleep(0);
+    await virtualClock.sleep(0);
     const answers = await Promise.all(["hot", "cold1", "hot", "cold2"].map((name) => cluster.propose(1, set(name, "v"))));
     const [hot1, cold1, hot2, cold2] = answers.map(({ instance }) => instance);
     await Promise.all(racing);

@@ -9,9 +9,9 @@ import { blankInstance } from "../../protocol/instance.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Epoch, Key, ReplicaId, Slot } from "../../protocol/types.ts";
 import { encodeReply, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const two = 2 as ReplicaId;
 const first = 1_000;
@@ -82,7 +82,7 @@ async function startsWithMany(t: TestContext, epoch: number): Promise<void> {
     "it has looked at them",
     async () => {
       const before = read;
-      await systemClock.sleep(600);
+      await virtualClock.sleep(600);
       return before >= 600 && read - before < 200;
     },
     30_000,

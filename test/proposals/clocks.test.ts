@@ -5,10 +5,10 @@ import { peerOf } from "../../proposals/core/health.ts";
 import { agreedTime, clocksDisagree } from "../../proposals/write/clocks.ts";
 import { BUCKET_MS, BUCKETS_PER_HOUR, stampHour } from "../../protocol/conflict.ts";
 import type { ChainLink, Command, Epoch, Key, ReplicaId, ReplicaState } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
 import { loneContext } from "../support/lone-context.ts";
-import { codeOf, formed, kindOf, type MemoryCluster, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, kindOf, type MemoryCluster, until } from "../support/virtual-cluster.ts";
 
 const NOW_MS = Date.UTC(2026, 5, 1, 12);
 const MINUTE_MS = 60_000;
@@ -86,12 +86,12 @@ const newestClosed = (cluster: MemoryCluster) =>
 async function withWrongClock(t: Parameters<typeof formed>[0], wrong: { site: number; hours: number }) {
   const passed = { hours: 0 };
   const cluster = await formed(t, {
-    wallMs: (site) => systemClock.wallMs() + (passed.hours + (site === wrong.site ? wrong.hours : 0)) * BUCKET_MS,
+    wallMs: (site) => virtualClock.wallMs() + (passed.hours + (site === wrong.site ? wrong.hours : 0)) * BUCKET_MS,
   });
   const pass = async (hours: number) => {
     passed.hours += hours;
     const heard = () => [1, 2, 3].every((site) => cluster.replica(site).report().problems.length === 0);
-    await systemClock.sleep(1_200);
+    await virtualClock.sleep(1_200);
     await until("all are heard", heard);
   };
   return { cluster, pass };
@@ -137,7 +137,7 @@ describe("hours are closed", () => {
     const { cluster, pass } = await withWrongClock(t, { site: 2, hours: -5 });
     // Nothing was closed for half a day, and now one hour after the other is.
     await pass(12);
-    const hour = () => stampHour(systemClock.wallMs()) + 12;
+    const hour = () => stampHour(virtualClock.wallMs()) + 12;
     for (let i = 0; newestClosed(cluster) < hour() - 7; i++) {
       assert.ok(i < 1_000, "hours are closed meanwhile");
       for (const site of [1, 2, 3]) {
@@ -153,27 +153,27 @@ describe("hours are closed", () => {
     withLimits(t, { bucketsEveryMs: 20 });
     const { cluster, pass } = await withWrongClock(t, { site: 2, hours: -5 });
     await pass(10);
-    const hour = stampHour(systemClock.wallMs()) + 10;
+    const hour = stampHour(virtualClock.wallMs()) + 10;
     await until("what may be closed is", () => newestClosed(cluster) >= hour - 7);
-    await systemClock.sleep(300);
-    assert.ok(newestClosed(cluster) <= stampHour(systemClock.wallMs()) + 10 - 7);
+    await virtualClock.sleep(300);
+    assert.ok(newestClosed(cluster) <= stampHour(virtualClock.wallMs()) + 10 - 7);
   });
 
   test("one after the other, no faster than they pass, where a clock that was ten days ahead has closed them before", async (t) => {
     withLimits(t, { bucketsEveryMs: 10, pruneEveryMs: 50, hourPaceMs: 100 });
     let hours = 240;
-    const cluster = await formed(t, { wallMs: () => systemClock.wallMs() + hours * BUCKET_MS });
+    const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS });
     hours = 0;
-    // On a busy machine the others may not have been heard for a while.
+    // A request is refused until the site has heard that the other clocks went back too.
     const isAdded = async (site: number) => {
       const answer = await ask(cluster, site, "key").catch(() => null);
       return answer !== null && kindOf(answer.outcome) === "added";
     };
     await until("it is added", () => isAdded(1));
-    const [first, startMs] = [newestClosed(cluster), systemClock.monotonicMs()];
+    const [first, startMs] = [newestClosed(cluster), virtualClock.monotonicMs()];
     await until("20 hours are closed", () => newestClosed(cluster) >= first + 20, 20_000);
     const resume = withLimits(t, { hourPaceMs: 3_600_000 });
-    assert.ok(systemClock.monotonicMs() - startMs >= 19 * 100);
+    assert.ok(virtualClock.monotonicMs() - startMs >= 19 * 100);
     await until("2 knows it", () => isAdded(2));
     assert.equal(await cluster.read(3, "n"), "1");
     resume();

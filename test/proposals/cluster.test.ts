@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { formed, set } from "../support/memory-cluster.ts";
+import { formed, set } from "../support/virtual-cluster.ts";
 
 test("three replicas form a cluster, and each sees what the others wrote", async (t) => {
   const cluster = await formed(t);

@@ -1,4 +1,4 @@
-/** A flipped bit on the disk: Redis loads it in silence, so the store must find it, and the replica must not vote on it. SEED=n replays. */
+/** A flipped bit on the disk: Redis loads it in silence, so the store must find it, and the replica must not vote on it. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Redis } from "ioredis";
@@ -8,13 +8,12 @@ import { recordName } from "../../proposals/store/keys.ts";
 import { openRedisStore } from "../../proposals/store/redis.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { RecordKind, ReplicaId, Write } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { seed } from "../support/seed.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 import { recordExamples } from "../support/wire-examples.ts";
 
-const env = process.env as { SEED?: string };
-const seed = Number(env.SEED ?? Math.floor(Math.random() * 2 ** 31));
 /** Mulberry32. */
 let state = seed >>> 0;
 function random(below: number): number {
@@ -119,7 +118,7 @@ describe("a replica with a damaged record", () => {
     const { disk } = cluster.site(3);
     disk.records.set("v:", flip(disk.records.get("v:") as Uint8Array));
     await until("the damage is found", () => /damaged/.test(cluster.replica(3).report().problems.join()));
-    await systemClock.sleep(100);
+    await virtualClock.sleep(100);
     assert.equal(known(), 4);
     cluster.heal();
     await until("it is mended", () => cluster.replica(3).report().problems.length === 0);

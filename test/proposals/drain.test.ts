@@ -14,7 +14,8 @@ import { limits } from "../../protocol/limits.ts";
 import type { ChainLink, Epoch, InstanceId, ReplicaId, ReplicaState, Slot } from "../../protocol/types.ts";
 import { withLimits } from "../support/limits.ts";
 import { loneContext } from "../support/lone-context.ts";
-import { codeOf, formed, type Process, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, type Process, set, until } from "../support/virtual-cluster.ts";
 
 const ids = (...numbers: number[]): ReplicaId[] => numbers as ReplicaId[];
 
@@ -83,7 +84,7 @@ test("a peer that had nothing is left alone for a while, and free for the other 
   const look = async (ms: number) => {
     at.ms = ms;
     void bringIn(ctx, [instanceId(3 as ReplicaId, 7 as Slot)]);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await virtualClock.sleep(20);
     return asked.length;
   };
   assert.equal(await look(0), 1);
@@ -104,7 +105,7 @@ function withoutSync(t: { after(fn: () => unknown): void }) {
     store: (store: Store): Store => ({ ...store, digest: () => (isStalled ? released : store.digest()) }),
     async stall() {
       isStalled = true;
-      await new Promise((resolve) => setTimeout(resolve, 2 * limits.syncEveryMs));
+      await virtualClock.sleep(2 * limits.syncEveryMs);
     },
   };
 }
@@ -127,7 +128,7 @@ test("16a: what is begun where the others are not in the epoch yet is not given 
   begun = true;
   const answer = cluster.propose(2, set("a", "1"), 20_000);
   await until("all others have refused", () => answered.size === 3);
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await virtualClock.sleep(300);
   cluster.intercept(({ request }) => {
     if (request.kind === "recover") recovered.push(request.id);
     return "deliver";
@@ -194,7 +195,7 @@ test("10: what waits for one that is missing is not read again at each look", as
   const committed = () => [...cluster.site(3).disk.records.keys()].filter((name) => name.startsWith("i:")).length;
   await until("it has most of the others", () => committed() > 40, 20_000);
   looked = 0;
-  await new Promise((resolve) => setTimeout(resolve, 2_000));
+  await virtualClock.sleep(2_000);
   // Forty looks. With all that waits at each, twice, there were thousands.
   assert.ok(looked < 1_000, `${looked} records were read`);
   cluster.intercept(null);

@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
+import { limits } from "../../protocol/limits.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, createMemoryCluster, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 import { altered, copied, faulty, isKey, lost, withNewcomer } from "./newcomer.ts";
 
 const ids = (...numbers: number[]) => numbers as ReplicaId[];
@@ -141,9 +143,9 @@ test("10a: old voters that cannot tell hold nobody up: they are of an older buil
   const { cluster, newcomer } = await withNewcomer(t, { voters: 1, fault });
   cluster.intercept(({ request }) => (request.kind === "snapshotChanges" && request.after.startsWith("end") ? "refused" : "deliver"));
   await cluster.join(2);
-  const startMs = performance.now();
+  const startMs = virtualClock.monotonicMs();
   await cluster.replica(1).changeVoters(ids(1, 2), { timeoutMs: 20_000 });
-  assert.ok(performance.now() - startMs < 5_000);
+  assert.ok(virtualClock.monotonicMs() - startMs < limits.epochEndPatienceMs);
   await until("it votes", () => newcomer.replica.report().problems.length === 0);
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key } from "../../protocol/types.ts";
-import { bytes, formed, kindOf, type MemoryCluster } from "../support/memory-cluster.ts";
+import { bytes, formed, kindOf, type MemoryCluster } from "../support/virtual-cluster.ts";
 
 const keysEach = 30;
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Key } from "../../protocol/types.ts";
-import { createMemoryCluster, set } from "../support/memory-cluster.ts";
+import { createMemoryCluster, set } from "../support/virtual-cluster.ts";
 
 test("a cluster that begins with a backup forgets from its first epoch on, above the floor of the backup", async (t) => {
   const cluster = await createMemoryCluster({ sites: 1 });

@@ -6,9 +6,9 @@ import { BUCKET_MS } from "../../protocol/conflict.ts";
 import { limits } from "../../protocol/limits.ts";
 import { removeMember } from "../../protocol/members.ts";
 import type { Command, Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 function kept(cluster: MemoryCluster, site: number, prefix: string): string[] {
   return [...cluster.site(site).disk.records.keys()].filter((name) => name.startsWith(prefix));
@@ -22,7 +22,7 @@ describe("instances", () => {
     const cluster = await formed(t);
     cluster.isolate(3);
     for (let i = 0; i < 30; i++) await cluster.propose(1 + (i % 2), set(`k${i % 10}`, `${i}`));
-    await systemClock.sleep(1_500);
+    await virtualClock.sleep(1_500);
     assert.ok(kept(cluster, 1, "i:").length >= 30, "site 3 has yet to hear of them");
     await cluster.process(1).kill();
     await cluster.start(1);
@@ -95,11 +95,11 @@ describe("idempotency keys", () => {
   test("count for 24 hours, and are forgotten soon after", async (t) => {
     withLimits(t, { bucketsEveryMs: 30, pruneEveryMs: 50, pageEntriesMax: 4 });
     let hours = 0;
-    const cluster = await formed(t, { wallMs: () => systemClock.wallMs() + hours * BUCKET_MS });
+    const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS });
     for (let i = 0; i < 10; i++) await once(cluster, 1, `key ${i}`);
     await until("site 2 has their rows", () => kept(cluster, 2, "r:").length === 10);
     hours = 24;
-    await systemClock.sleep(1_000);
+    await virtualClock.sleep(1_000);
     await once(cluster, 2, "key 0");
     assert.equal(await cluster.read(1, "n"), "10");
     hours = 28;
@@ -112,7 +112,7 @@ describe("idempotency keys", () => {
   test("are looked at few at a time: each may hold results of megabytes", async (t) => {
     withLimits(t, { bucketsEveryMs: 30, pruneEveryMs: 50 });
     let hours = 0;
-    const cluster = await formed(t, { wallMs: () => systemClock.wallMs() + hours * BUCKET_MS });
+    const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS });
     for (let i = 0; i < 60; i++) await once(cluster, 1, `key ${i}`);
     let most = 0;
     const counting = (store: Store): Store => ({
@@ -132,7 +132,7 @@ describe("idempotency keys", () => {
   test("are forgotten too while the first voter is there and may propose nothing", async (t) => {
     withLimits(t, { bucketsEveryMs: 30, pruneEveryMs: 50 });
     let hours = 0;
-    const cluster = await formed(t, { wallMs: () => systemClock.wallMs() + hours * BUCKET_MS });
+    const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS });
     await once(cluster, 1, "key");
     cluster.replica(1).setUnfit("its Redis forgets");
     hours = 28;

@@ -7,7 +7,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { formats } from "../../protocol/format.ts";
 import { knowFormats } from "../support/formats.ts";
 import { withLimits } from "../support/limits.ts";
-import { formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const check = async () => {};
 const reports = (cluster: MemoryCluster, ...sites: number[]) => sites.map((site) => cluster.replica(site).report());

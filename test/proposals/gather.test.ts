@@ -7,9 +7,9 @@ import { type Peers, PeerUnreachable } from "../../proposals/ports.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerRequest, ReplyHeader } from "../../protocol/messages.ts";
 import type { Key, ReplicaId, ReplicaState, Value } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
 import { loneContext } from "../support/lone-context.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 
 const two = 2 as ReplicaId;
 
@@ -40,8 +40,8 @@ for (const [name, request, isHeard, longest] of [
     const peers: Partial<Peers> = {
       async request(to, _request, { timeoutMs }) {
         given.push(timeoutMs);
-        await systemClock.sleep(Math.min(timeoutMs, 100));
-        if (isHeard) peerOf(ctx, to).lastSeenMs = systemClock.monotonicMs();
+        await virtualClock.sleep(Math.min(timeoutMs, 100));
+        if (isHeard) peerOf(ctx, to).lastSeenMs = virtualClock.monotonicMs();
         if (timeoutMs < 100) throw new PeerUnreachable("it did not answer in time");
         return {
           header: { from: to, incarnation: "", counter: 0, epoch: 1, status: "active" } as unknown as ReplyHeader,
@@ -49,7 +49,7 @@ for (const [name, request, isHeard, longest] of [
         };
       },
     };
-    const { ctx } = loneContext({ clock: systemClock, peers: peers as Peers });
+    const { ctx } = loneContext({ clock: virtualClock, peers: peers as Peers });
     ctx.known.replica = { self: 1, epoch: 1 } as unknown as ReplicaState;
     const found = await gatherOnce(ctx, {
       to: [two],
@@ -72,7 +72,7 @@ test("after hours in which the process stood still it ends, and asks nobody in n
       throw new PeerUnreachable("it did not answer in time");
     },
   };
-  const clock = { ...systemClock, monotonicMs: () => at.ms, after: () => () => {}, sleep: async () => {} };
+  const clock = { ...virtualClock, monotonicMs: () => at.ms, after: () => () => {}, sleep: async () => {} };
   const { ctx } = loneContext({ clock, peers: peers as Peers });
   ctx.known.replica = { self: 1, epoch: 1 } as unknown as ReplicaState;
   assert.equal(await gatherOnce(ctx, { to: [two], request: recover, timeoutMs: 60_000, conclude: () => null }), null);

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BUCKET_MS } from "../../protocol/conflict.ts";
 import type { Command, Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 test("an optimistic read believes a voter that has the key, however late it answers, before those that do not", async (t) => {
   const cluster = await formed(t);
@@ -21,12 +21,12 @@ test("an optimistic read believes a voter that has the key, however late it answ
 
 test("idempotency rows go by stamps and closed hours, never by a clock: one that runs a day ahead executes no retry again", async (t) => {
   withLimits(t, { bucketsEveryMs: 30, pruneEveryMs: 30 });
-  const cluster = await formed(t, { wallMs: (site) => systemClock.wallMs() + (site === 3 ? 40 * BUCKET_MS : 0) });
+  const cluster = await formed(t, { wallMs: (site) => virtualClock.wallMs() + (site === 3 ? 40 * BUCKET_MS : 0) });
   const add: Command = { kind: "add", key: "n" as Key, delta: 1n };
   const once = () => cluster.replica(1).propose({ commands: [add], idempotencyKey: "key", timeoutMs: 5_000 });
   await once();
   await until("3 has executed it", async () => (await cluster.local(3, "n")) === "1");
-  await systemClock.sleep(400);
+  await virtualClock.sleep(400);
   await once();
   await cluster.read(3, "n");
   assert.equal(await cluster.local(3, "n"), "1");

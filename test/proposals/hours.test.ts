@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BUCKET_MS, stampHour } from "../../protocol/conflict.ts";
 import type { Command, Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { knowFormats } from "../support/formats.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, formed, kindOf, type MemoryCluster, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, kindOf, type MemoryCluster, until } from "../support/virtual-cluster.ts";
 
 const add: Command = { kind: "add", key: "n" as Key, delta: 1n };
 const ask = (cluster: MemoryCluster, site: number, idempotencyKey: string) =>
@@ -18,7 +18,7 @@ const rows = (cluster: MemoryCluster, site: number) => [...cluster.site(site).di
 async function open(t: Parameters<typeof formed>[0]) {
   withLimits(t, { bucketsEveryMs: 30, pruneEveryMs: 50 });
   const passed = { hours: 0 };
-  const cluster = await formed(t, { wallMs: () => systemClock.wallMs() + passed.hours * BUCKET_MS });
+  const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + passed.hours * BUCKET_MS });
   await until("all tell the time", () => [1, 2, 3].every((site) => cluster.replica(site).time() !== null));
   const named = (rest: string, hours = 0) => `${stampHour(cluster.replica(1).time() as number) + hours}\t${rest}`;
   return { cluster, passed, named };
@@ -37,7 +37,7 @@ test("a request is done once, also by a server that stood still for three hours 
     assert.equal(await resultOf(cluster, 1, key), "added");
     passed.hours = 1;
     // The hour before is closed by now, and this one is open.
-    await systemClock.sleep(1_000);
+    await virtualClock.sleep(1_000);
     assert.equal(await resultOf(cluster, 3, key), "added");
     assert.equal(await cluster.read(3, "n"), "1");
     passed.hours = 3;
@@ -75,5 +75,5 @@ test("no caller is told the time before every server knows what to do with the h
   for (const site of [1, 2, 3]) await ask(cluster, site, "key");
   assert.deepEqual(times(), [null, null, null]);
   await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check: async () => {} });
-  await until("all tell it", () => times().every((ms) => Math.abs((ms ?? 0) - systemClock.wallMs()) < 60_000));
+  await until("all tell it", () => times().every((ms) => Math.abs((ms ?? 0) - virtualClock.wallMs()) < 60_000));
 });

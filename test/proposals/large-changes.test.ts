@@ -9,7 +9,7 @@ import { limits } from "../../protocol/limits.ts";
 import type { Change, Command, Key, LeaseId, View } from "../../protocol/types.ts";
 import { changeWeight } from "../../protocol/wire/weight.ts";
 import { withLimits } from "../support/limits.ts";
-import { formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 import { id, put } from "./store-harness.ts";
 
 const VALUE_BYTES = 10_000;

@@ -8,10 +8,10 @@ import { limits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, CopiedRecord, Key, Members, ReplicaId } from "../../protocol/types.ts";
 import { encodeReply, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
-import { systemClock } from "../../server/clock.ts";
 import { knowFormats } from "../support/formats.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, createMemoryCluster, type MemoryCluster, type Process, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, createMemoryCluster, type MemoryCluster, type Process, set, until } from "../support/virtual-cluster.ts";
 
 const [one, two] = [1 as ReplicaId, 2 as ReplicaId];
 const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n });
@@ -100,7 +100,7 @@ test("RECONFIGURE 3: a page that an older copy asked for ahead is not taken by a
 
   await step(replica, await step(replica, ""));
   // The page asked for ahead is read at site 1 meanwhile.
-  await systemClock.sleep(300);
+  await virtualClock.sleep(300);
   for (let i = 0; i < 6; i++) await cluster.propose(1, set(`k${i}`, "new"));
   const second = await step(sibling, await step(sibling, ""));
   for (let cursor = second, done = false; !done; ) ({ cursor, done } = await replica.learnPage({ source: one, cursor }));
@@ -224,7 +224,7 @@ test("RECONFIGURE 3: a page that is stored late puts no older value or row back"
   isHeld = true;
   const late = slow.learnPage({ source: one, cursor: begun });
   // Its page is read at site 1 meanwhile, with the old values.
-  await systemClock.sleep(300);
+  await virtualClock.sleep(300);
   for (let i = 0; i < 6; i++) await cluster.propose(1, set(`k${i}`, "new"));
   const { cursor: copied } = await sibling.learnPage({ source: one, cursor: begun });
   const { cursor: followed } = await sibling.learnPage({ source: one, cursor: copied });
@@ -337,7 +337,7 @@ test("RECONFIGURE 2: all processes of a newcomer tell one name of its disk, from
   await cluster.process(2).stop();
   const site = cluster.site(2);
   site.disk = createMemoryDisk();
-  site.hooks = { latency: () => systemClock.sleep(100) };
+  site.hooks = { latency: () => virtualClock.sleep(100) };
   const starting = [cluster.start(2), cluster.start(2)];
   // Whoever comes first to the disk names it, and the last one started answers.
   const told = await cluster.replica(1).healthCheck("http://site-2.test");

@@ -12,7 +12,7 @@ import { firstMembers } from "../../protocol/members.ts";
 import type { Epoch, InstanceId, Key, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { withLimits } from "../support/limits.ts";
 import { loneContext } from "../support/lone-context.ts";
-import { bytes, createMemoryCluster, formed, kindOf, type MemoryCluster, until } from "../support/memory-cluster.ts";
+import { bytes, createMemoryCluster, formed, kindOf, type MemoryCluster, until } from "../support/virtual-cluster.ts";
 
 const timeoutMs = 30_000;
 const HOUR_MS = 3_600_000;

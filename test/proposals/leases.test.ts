@@ -1,15 +1,17 @@
-/** Leases in a cluster of real replicas, by the real clock: spec/LEASES.md. test/sim/leases.test.ts has the schedules in virtual time. */
+/** Leases in a cluster of real replicas: spec/LEASES.md. test/sim/leases.slow.test.ts has the schedules with faults. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { peerOf } from "../../proposals/core/health.ts";
 import { leaseWatchOf, noteLeases } from "../../proposals/core/lease-watch.ts";
 import { passTime } from "../../proposals/leases/watch-time.ts";
 import { genesisLink } from "../../protocol/chain.ts";
+import { limits } from "../../protocol/limits.ts";
 import type { Epoch, InstanceId, Key, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { knowFormats } from "../support/formats.ts";
 import { withLimits } from "../support/limits.ts";
 import { loneContext } from "../support/lone-context.ts";
-import { bytes, createMemoryCluster, formed, kindOf, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { bytes, createMemoryCluster, formed, kindOf, until } from "../support/virtual-cluster.ts";
 
 const one = 1 as ReplicaId;
 const timeoutMs = 5_000;
@@ -40,14 +42,14 @@ test("a key goes with its lease: when that is ended, and when nobody renews it",
   const { lease } = await cluster.replica(1).grantLease({ ttlMs: 2_000, idempotencyKey: null, timeoutMs });
   await attach(1, "c", lease);
   for (let i = 0; i < 4; i++) {
-    await new Promise((resolve) => setTimeout(resolve, 1_000));
+    await virtualClock.sleep(1_000);
     assert.deepEqual(await cluster.replica(1 + (i % 3)).renewLease({ lease, timeoutMs }), { ttlMs: 2_000 });
   }
   assert.equal(await cluster.read(3, "c"), "c");
-  const silentMs = performance.now();
+  const silentMs = virtualClock.monotonicMs();
   await until("the key is gone", async () => (await cluster.read(3, "c")) === null);
-  const passedMs = performance.now() - silentMs;
-  assert.ok(passedMs > 2_000 && passedMs < 7_000, `after ${passedMs} ms`);
+  const passedMs = virtualClock.monotonicMs() - silentMs;
+  assert.ok(passedMs > 2_000 && passedMs < 2_000 + limits.leaseGraceMs + 1_500, `after ${passedMs} ms`);
   assert.equal(await cluster.replica(2).lease(lease), null);
 });
 
@@ -66,7 +68,7 @@ test("H11: a page that was read before a lease ended does not bring it back to a
   const first = await newcomer.learnPage({ source: one, cursor: "" });
   let { cursor, done } = await newcomer.learnPage({ source: one, cursor: first.cursor });
   assert.deepEqual([done, cluster.site(2).disk.records.has(`l:${lease}`)], [false, false]);
-  await new Promise((resolve) => setTimeout(resolve, 200));
+  await virtualClock.sleep(200);
   assert.equal(await source.endLease({ lease, timeoutMs }), true);
   let problem: string | undefined;
   while (!done && problem === undefined) ({ cursor, done, problem } = await newcomer.learnPage({ source: one, cursor }));

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 const voters = (...ids: number[]) => ids as ReplicaId[];
 
@@ -89,6 +89,6 @@ test("one with a damaged value keeps what it has when an epoch ends without it: 
   cluster.heal();
   const isTold = () => /damaged record/.test(cluster.replica(3).report().problems.join());
   await until("the damage is found", isTold, 20_000);
-  await systemClock.sleep(3_000);
+  await virtualClock.sleep(3_000);
   assert.deepEqual([await cluster.local(3, "a"), isTold()], ["1", true]);
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key } from "../../protocol/types.ts";
 import { knowFormats } from "../support/formats.ts";
-import { formed } from "../support/memory-cluster.ts";
+import { formed } from "../support/virtual-cluster.ts";
 
 const take: Command = { kind: "addWithin", key: "n" as Key, delta: 1n, min: 0n, max: 10n };
 

@@ -5,7 +5,7 @@ import type { ListInput } from "../../proposals/api.ts";
 import { createStop } from "../../proposals/stop.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key } from "../../protocol/types.ts";
-import { codeOf, formed, type MemoryCluster, set, textOf, until } from "../support/memory-cluster.ts";
+import { codeOf, formed, type MemoryCluster, set, textOf, until } from "../support/virtual-cluster.ts";
 
 const input: ListInput = { prefix: "a/", after: null, limit: 1_000, delimiter: "", read: "linearizable", timeoutMs: 20_000 };
 const listed = async (cluster: MemoryCluster, site: number, more: Partial<ListInput> = {}) =>
@@ -100,6 +100,8 @@ describe("a linearizable list", () => {
 
   test("goes on in the next epoch when the voters change", async (t) => {
     const cluster = await formed(t);
+    // On a slower network fewer writes fit into the changes, which saves CPU.
+    cluster.intercept(() => 10);
     let isOver = false;
     const changing = (async () => {
       for (const voters of [

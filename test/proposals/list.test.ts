@@ -5,7 +5,7 @@ import type { ListInput } from "../../proposals/api.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { withLimits } from "../support/limits.ts";
-import { bytes, formed, type MemoryCluster, set } from "../support/memory-cluster.ts";
+import { bytes, formed, type MemoryCluster, set } from "../support/virtual-cluster.ts";
 import { put, putAll } from "./store-harness.ts";
 
 const asked: ListInput = { prefix: "", after: null, limit: 1_000, delimiter: "", read: "local", timeoutMs: 5_000 };

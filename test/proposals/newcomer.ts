@@ -1,7 +1,7 @@
 /** A datacenter that joins on a store which does something else than it is told to, or stands still at the worst moment. */
 import type { Store, Transaction } from "../../proposals/ports.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
-import { bytes, createMemoryCluster, type Process, set } from "../support/memory-cluster.ts";
+import { bytes, createMemoryCluster, type Process, set } from "../support/virtual-cluster.ts";
 
 /** A store that does something else than it is told to, with the first write of a record that `pick` names, while it is armed. */
 export function faulty(pick: (write: Write) => boolean, instead: (write: Write) => Write | null) {

@@ -5,13 +5,14 @@ import { StoreInDoubt } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { InstanceId, Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
-import { codeOf, createMemoryCluster, formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, createMemoryCluster, formed, set, until } from "../support/virtual-cluster.ts";
 
+/** `ms` is virtual time, so it is exact. */
 async function timed<T>(run: () => Promise<T>): Promise<{ readonly result: T; readonly ms: number }> {
-  const startMs = performance.now();
+  const startMs = virtualClock.monotonicMs();
   const result = await run();
-  return { result, ms: performance.now() - startMs };
+  return { result, ms: virtualClock.monotonicMs() - startMs };
 }
 
 describe("a store that goes away", () => {
@@ -61,16 +62,17 @@ describe("a store that goes away", () => {
   test("and does not answer at all: 504 or 503 in the time that was given, for reads 503", async (t) => {
     const cluster = await formed(t);
     const site = cluster.site(1);
-    site.hooks = { latency: () => systemClock.sleep(4_000) };
+    site.hooks = { latency: () => virtualClock.sleep(4_000) };
     const proposed = await timed(() => codeOf(cluster.propose(1, set("a", "1"), 500)));
     assert.ok(["outcomeUnknown", "notReady"].includes(proposed.result), proposed.result);
-    assert.ok(proposed.ms < 3_500, `${proposed.ms} ms`);
+    assert.ok(proposed.ms <= 500, `${proposed.ms} ms`);
+    // After its timeout, a linearizable read probes the store for 200 ms to choose its error.
     const read = await timed(() => codeOf(cluster.read(1, "a", 500)));
     assert.equal(read.result === "noQuorum" || read.result === "notReady", true, read.result);
-    assert.ok(read.ms < 3_500, `${read.ms} ms`);
+    assert.ok(read.ms <= 500 + 200, `${read.ms} ms`);
     for (const mode of ["local", "optimistic"] as const) {
       const near = await timed(() => codeOf(cluster.replica(1).read("a" as Key, mode, 500)));
-      assert.deepEqual([near.result, near.ms < 3_500], ["notReady", true]);
+      assert.deepEqual([near.result, near.ms <= 500], ["notReady", true]);
     }
     site.hooks = {};
   });
@@ -81,14 +83,14 @@ describe("a quorum that goes away", () => {
     const cluster = await formed(t);
     for (const other of [2, 3]) cluster.isolate(other);
     const write = await timed(() => codeOf(cluster.propose(1, set("a", "1"), 1_000)));
-    assert.deepEqual([write.result, write.ms < 2_500], ["outcomeUnknown", true]);
+    assert.deepEqual([write.result, write.ms], ["outcomeUnknown", 1_000]);
     const slow = await timed(() => codeOf(cluster.read(1, "a", 10_000)));
     assert.equal(slow.result, "noQuorum");
-    assert.ok(slow.ms < limits.quorumLostMs + 1_500, `a read noticed after ${slow.ms} ms`);
+    assert.ok(slow.ms <= limits.quorumLostMs, `a read noticed after ${slow.ms} ms`);
     const refused = await timed(() => codeOf(cluster.propose(1, set("a", "2"), 10_000)));
-    assert.deepEqual([refused.result, refused.ms < limits.quorumLostMs], ["noQuorum", true]);
+    assert.deepEqual([refused.result, refused.ms], ["noQuorum", 0]);
     const read = await timed(() => codeOf(cluster.read(1, "a", 10_000)));
-    assert.deepEqual([read.result, read.ms < limits.quorumLostMs], ["noQuorum", true]);
+    assert.deepEqual([read.result, read.ms], ["noQuorum", 0]);
     assert.equal(await cluster.local(1, "a"), null);
     cluster.heal();
     await until("writes go on", async () => (await codeOf(cluster.propose(1, set("a", "3"), 5_000))) === "none");
@@ -99,7 +101,7 @@ describe("a quorum that goes away", () => {
     for (const other of [2, 3]) cluster.site(other).hooks = { fate: () => "unreachable" };
     await until("the loss is known", () => !cluster.replica(1).report().quorum, limits.quorumLostMs + 2_000);
     const refused = await timed(() => codeOf(cluster.propose(1, set("a", "2"), 10_000)));
-    assert.deepEqual([refused.result, refused.ms < limits.quorumLostMs], ["noQuorum", true]);
+    assert.deepEqual([refused.result, refused.ms], ["noQuorum", 0]);
     for (const other of [2, 3]) cluster.site(other).hooks = {};
     await until("they are back", () => cluster.replica(1).report().quorum);
     await cluster.propose(1, set("a", "3"));
@@ -152,7 +154,7 @@ describe("more than can be ordered", () => {
 test("an optimistic read in a cluster of one does not wait for others", async (t) => {
   const cluster = await formed(t, { sites: 1 });
   const read = await timed(() => cluster.replica(1).read("never" as Key, "optimistic", 5_000));
-  assert.deepEqual([read.result.version, read.ms < 900], [0, true]);
+  assert.deepEqual([read.result.version, read.ms], [0, 0]);
 });
 
 test("a read whose time is over before it has asked is refused, and nothing fails with nobody listening", async (t) => {

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { busyMs, callerCame, callerLeft, endPauseIfComplete, noCallers, pause, pauseMs } from "../../proposals/core/pause.ts";
 import { createStop } from "../../proposals/stop.ts";
-import { systemClock } from "../../server/clock.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 
-const busy = (share: number) => ({ ...systemClock, busyShare: () => share });
+const busy = (share: number) => ({ ...virtualClock, busyShare: () => share });
 
 /** One new caller each `everyMs` for a second. Each is under way for `staysMs`. */
 function callersOf({ everyMs, staysMs }: { everyMs: number; staysMs: number }) {
@@ -47,7 +47,7 @@ describe("a pause of a busy process ends early", () => {
     const stop = createStop();
     const pausing = pause(busy(1), callers, { sent, waiting: 0, maxMs, signal: stop.signal }).then(() => true);
     endPauseIfComplete(callers, waiting);
-    const over = await Promise.race([pausing, new Promise<boolean>((resolve) => setImmediate(() => resolve(false)))]);
+    const over = await Promise.race([pausing, virtualClock.sleep(0).then(() => false)]);
     stop.abort();
     assert.ok(await pausing);
     return over;
@@ -69,7 +69,7 @@ describe("a pause of a busy process ends early", () => {
     for (const { signal, abort } of stops) {
       const pausing = pause(busy(1), callers, { sent: 30, waiting: 0, maxMs, signal }).then(() => true);
       endPauseIfComplete(callers, 30);
-      ended.push(await Promise.race([pausing, new Promise<boolean>((resolve) => setImmediate(() => resolve(false)))]));
+      ended.push(await Promise.race([pausing, virtualClock.sleep(0).then(() => false)]));
       abort();
     }
     assert.deepEqual(ended, [...Array.from({ length: 15 }, () => true), false]);

@@ -6,10 +6,10 @@ import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Key, Members, ReplicaId, Slot } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { copyMemoryDisk } from "../support/disk-copy.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const problemsOf = (cluster: MemoryCluster, site: number): string => cluster.replica(site).report().problems.join("; ");
 
@@ -33,17 +33,14 @@ describe("who is there", () => {
   test("one datacenter that does not answer does not make the others look away from each other", async (t) => {
     const cluster = await formed(t);
     cluster.isolate(3);
-    const endMs = performance.now() + 6_000;
-    for (let lookedMs = performance.now(); lookedMs < endMs; ) {
-      const nowMs = performance.now();
-      const stoodStill = nowMs - lookedMs > 200;
-      lookedMs = nowMs;
+    const endMs = virtualClock.monotonicMs() + 6_000;
+    while (virtualClock.monotonicMs() < endMs) {
       const two = cluster
         .replica(1)
         .report()
         .peers.find(({ id }) => id === 2);
-      assert.ok(stoodStill || (two?.lastSeenMs ?? Infinity) < limits.suspectMs, `site 2 was last seen ${two?.lastSeenMs} ms ago`);
-      await systemClock.sleep(50);
+      assert.ok((two?.lastSeenMs ?? Infinity) < limits.suspectMs, `site 2 was last seen ${two?.lastSeenMs} ms ago`);
+      await virtualClock.sleep(50);
     }
   });
 
@@ -54,7 +51,7 @@ describe("who is there", () => {
     cluster.intercept(({ from, request }) => (from === 1 && request.kind === "preAccept" ? "lost" : "deliver"));
     const pending = Array.from({ length: 9 }, (_, i) => codeOf(cluster.propose(1, set(`k${i}`, "1"), 3_000)));
     for (let i = 0; i < 5; i++) await cluster.propose(2, set(`other${i}`, "1"));
-    await systemClock.sleep(1_500);
+    await virtualClock.sleep(1_500);
     const [progress] = await cluster.process(2).store.read("progress", [""]);
     const first = await cluster.replica(1).instance(instanceId(1 as ReplicaId, firstOpen(cluster) as never));
     const held = first?.initDeps?.floor.find(([column]) => column === 2)?.[1] ?? 0;
@@ -81,6 +78,8 @@ test("the time that a stopped process slept through does not pass for a round tr
 describe("whose disk may vote", () => {
   test("a worker that starts while its server is busy does not take its own disk for an old one", async (t) => {
     const cluster = await formed(t);
+    // A slower network keeps the server busy with fewer writes.
+    cluster.intercept(() => 10);
     let isBusy = true;
     t.after(() => {
       isBusy = false;
@@ -90,7 +89,7 @@ describe("whose disk may vote", () => {
         while (isBusy) await cluster.propose(1, set(`k${i}`, "x"));
       }),
     );
-    await systemClock.sleep(300);
+    await virtualClock.sleep(300);
     const worker = await cluster.start(1, { loops: "sync" });
     await until("the worker may act", () => worker.replica.report().problems.length === 0, 4_000);
     isBusy = false;
@@ -101,7 +100,7 @@ describe("whose disk may vote", () => {
     const cluster = await formed(t);
     cluster.isolate(3);
     cluster.replica(3).judgeDisk();
-    await systemClock.sleep(1_500);
+    await virtualClock.sleep(1_500);
     assert.match(problemsOf(cluster, 3), /just started, or its Redis/);
     cluster.heal();
     await until("it may vote", () => problemsOf(cluster, 3) === "");
@@ -111,11 +110,11 @@ describe("whose disk may vote", () => {
     const cluster = await formed(t);
     cluster.intercept(({ from, to }) => (from === to ? "deliver" : 50));
     const paths = Array.from({ length: 8 }, async (_, i) => {
-      await systemClock.sleep(i * 20);
+      await virtualClock.sleep(i * 20);
       const { path } = await cluster.replica(3).propose({ commands: [set(`k${i}`, "x")], idempotencyKey: null, timeoutMs: 20_000 });
       return path;
     });
-    await systemClock.sleep(70);
+    await virtualClock.sleep(70);
     cluster.replica(3).judgeDisk();
     const known = await Promise.allSettled(paths);
     const recovered = known.filter((one) => one.status === "fulfilled" && one.value === "recovered");
@@ -140,7 +139,7 @@ describe("whose disk may vote", () => {
     const answer = cluster.propose(3, set("k", "x"), 20_000);
     await until("it is under way", () => asked > 0);
     cluster.replica(3).judgeDisk();
-    await systemClock.sleep(800);
+    await virtualClock.sleep(800);
     cluster.intercept(null);
     await answer;
     assert.ok(asked <= 2, `${asked} times`);
@@ -151,7 +150,7 @@ describe("whose disk may vote", () => {
     const cluster = await formed(t);
     const old = copyMemoryDisk(cluster.site(3).disk);
     for (let i = 0; i < 5; i++) await cluster.propose(3, set("a", `${i}`));
-    await systemClock.sleep(1_500);
+    await virtualClock.sleep(1_500);
     for (const site of [1, 2, 3]) await cluster.process(site).kill();
     cluster.site(3).disk = old;
     for (const site of [1, 2]) await cluster.start(site);
@@ -160,7 +159,7 @@ describe("whose disk may vote", () => {
     await until("site 3 says why it does not vote", () => /older than/.test(problemsOf(cluster, 3)));
     // Whatever it is told meanwhile: its counter may not pass what they have seen of it.
     for (let i = 0; i < 60; i++) await cluster.propose(1, set("a", `${i}`));
-    await systemClock.sleep(1_500);
+    await virtualClock.sleep(1_500);
     assert.match(problemsOf(cluster, 3), /older than/);
     assert.equal(await codeOf(cluster.propose(3, set("b", "1"), 500)), "notReady");
     const isThere = () =>
@@ -182,20 +181,20 @@ describe("a disk that was found out", () => {
     };
     // From here on site 2 hears nothing of site 3.
     cut([2, 3]);
-    await systemClock.sleep(1_000);
+    await virtualClock.sleep(1_000);
     const old = copyMemoryDisk(cluster.site(3).disk);
     for (let i = 0; i < 5; i++) await cluster.propose(3, set("a", `${i}`));
-    await systemClock.sleep(1_000);
+    await virtualClock.sleep(1_000);
     await cluster.process(3).kill();
     cluster.site(3).disk = old;
     await cluster.start(3);
     await until("site 1 says that it is older", () => /older than/.test(problemsOf(cluster, 3)));
     cut([1, 3]);
     cluster.replica(3).judgeDisk();
-    const endMs = performance.now() + 2_000;
-    while (performance.now() < endMs) {
+    const endMs = virtualClock.monotonicMs() + 2_000;
+    while (virtualClock.monotonicMs() < endMs) {
       assert.notEqual(problemsOf(cluster, 3), "", "it may vote");
-      await systemClock.sleep(20);
+      await virtualClock.sleep(20);
     }
     assert.match(problemsOf(cluster, 3), /older than/);
   });
@@ -207,7 +206,7 @@ describe("an emptied disk", () => {
     const { disk } = cluster.site(3);
     const old = copyMemoryDisk(disk);
     for (let i = 0; i < 5; i++) await cluster.propose(3, set("a", `${i}`));
-    await systemClock.sleep(1_000);
+    await virtualClock.sleep(1_000);
     await cluster.process(3).kill();
     cluster.site(3).disk = createMemoryDisk();
     await cluster.start(3);
@@ -238,7 +237,7 @@ test("a voter whose Redis was emptied and began a cluster of its own is named in
   await cluster.begin();
   const told = () => cluster.process(2).warnings.filter((message) => /replica 1 refuses .* this is cluster/.test(message)).length;
   await until("it is told", () => told() > 0);
-  await systemClock.sleep(1_200);
+  await virtualClock.sleep(1_200);
   assert.equal(told(), 1);
 });
 

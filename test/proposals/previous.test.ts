@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command, Key, PreviousState } from "../../protocol/types.ts";
 import { knowFormats } from "../support/formats.ts";
-import { formed, kindOf, set, until } from "../support/memory-cluster.ts";
+import { formed, kindOf, set, until } from "../support/virtual-cluster.ts";
 
 const check = async () => {};
 const ifExists = (value: string): Command => ({

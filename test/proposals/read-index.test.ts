@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import type { Key } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { bytes, formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { bytes, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 /** A cluster that says it has more to do than it can, so that who comes second waits for others. */
 const busy = (t: Parameters<typeof formed>[0]) => formed(t, { busyShare: () => 1 });
@@ -43,7 +43,7 @@ describe("readers of a busy process", () => {
       return request.kind === "preAccept" ? "replyLost" : "lost";
     });
     const writing = cluster.propose(2, set("hot", "after"), 20_000);
-    while (!(await seesOpen(cluster, 1))) await new Promise((resolve) => setTimeout(resolve, 20));
+    while (!(await seesOpen(cluster, 1))) await virtualClock.sleep(20);
     let isHotAnswered = false;
     const first = cluster.read(1, "cold");
     const hot = cluster.read(1, "hot", 20_000).finally(() => {
@@ -68,7 +68,7 @@ describe("readers of a busy process", () => {
 /** Many readers at datacenter 2 whose key nobody answers for: who comes next may expect company. Resolves once all of them have asked. */
 async function gather(cluster: MemoryCluster): Promise<{ readonly answered: Promise<unknown> }> {
   const held = Array.from({ length: 200 }, () => cluster.read(2, "held", 20_000));
-  await systemClock.sleep(150);
+  await virtualClock.sleep(150);
   return { answered: Promise.all(held) };
 }
 
@@ -130,7 +130,7 @@ test("a sum has it also where the newest addition has left the newest part of th
     // Ordered after both, they wait for the first one at site 3 and take the place of the second.
     await until("the second has moved", async () => {
       gets.push(cluster.propose(2, { kind: "get", key: "sum" as Key }));
-      await systemClock.sleep(50);
+      await virtualClock.sleep(50);
       const [index] = await cluster.process(3).store.read("index", [keyFootprint("sum" as Key)]);
       return index?.entries.every(({ access }) => access === "read") === true;
     });

@@ -5,9 +5,9 @@ import { instanceId, slotOf } from "../../protocol/ids.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, formed, type MemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const [one, two, three] = [1, 2, 3] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 
@@ -26,7 +26,7 @@ const deaths: readonly { readonly name: string; readonly at: PeerRequest["kind"]
   { name: "when the link is decided and nobody knows", at: "updateConfig", after: 0 },
 ];
 
-describe("the driver dies", { concurrency: true }, () => {
+describe("the driver dies", () => {
   for (const { name, at, after } of deaths) {
     test(name, async (t) => {
       const cluster = await formed(t);
@@ -94,7 +94,7 @@ test("callers who wait through the pause use one slot each, and all are answered
   const again = cluster.replica(2).changeVoters([one, two], { timeoutMs: 20_000 });
   await until("site 1 is frozen", () => cluster.replica(1).report().frozen);
   const waiting = Array.from({ length: 20 }, (_, i) => codeOf(cluster.propose(1, set(`k${i}`, "x"), 15_000)));
-  await systemClock.sleep(2_000);
+  await virtualClock.sleep(2_000);
   cluster.intercept(null);
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["none"]));
   await Promise.allSettled([changed, again]);
@@ -115,7 +115,7 @@ test("a voter tells the others what the epoch's end left undecided of its own: w
   const writers = Array.from({ length: 6 }, async (_, i) => {
     while (isBusy) await cluster.propose(3, set(`k${i}`, "x"), 20_000);
   });
-  await systemClock.sleep(500);
+  await virtualClock.sleep(500);
   await cluster.replica(1).changeVoters([one, two, three, 4 as ReplicaId], { timeoutMs: 10_000 });
   isBusy = false;
   await Promise.all(writers);
@@ -138,9 +138,9 @@ test("a wait for the pause ends with 503 at its time, and sooner where no quorum
   await until("site 1 is frozen", () => cluster.replica(1).report().frozen);
   assert.equal(await codeOf(cluster.propose(1, set("a", "1"), 700)), "reconfiguring");
   for (const site of [2, 3]) cluster.isolate(site);
-  const startMs = performance.now();
+  const startMs = virtualClock.monotonicMs();
   assert.equal(await codeOf(cluster.propose(1, set("a", "1"), 20_000)), "noQuorum");
-  assert.ok(performance.now() - startMs < limits.quorumLostMs + 2_000);
+  assert.ok(virtualClock.monotonicMs() - startMs < limits.quorumLostMs + 500);
 });
 
 test("more voters than an epoch can have are refused before anything is frozen", async (t) => {
@@ -172,7 +172,7 @@ for (const { how, ms } of [
   test(`RECONFIGURE 3a: no epoch is closed for voters ${how}`, async (t) => {
     const cluster = await formed(t);
     cluster.isolate(3);
-    await systemClock.sleep(ms);
+    await virtualClock.sleep(ms);
     const before = await cluster.replica(1).chain();
     assert.equal(await codeOf(cluster.replica(1).changeVoters([one, three], { timeoutMs: 5_000 })), "noQuorum");
     assert.deepEqual(await cluster.replica(1).chain(), before);

@@ -9,12 +9,12 @@ import { instanceId, instanceName } from "../../protocol/ids.ts";
 import { blankInstance } from "../../protocol/instance.ts";
 import { firstMembers } from "../../protocol/members.ts";
 import type { ChainLink, Epoch, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { loneContext } from "../support/lone-context.ts";
-import { formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 test("a Nop is of the epoch that settled it, not of the one in which a recovery was once promised", async () => {
-  const { ctx } = loneContext({ clock: systemClock });
+  const { ctx } = loneContext({ clock: virtualClock });
   const [one, two] = [1, 2] as ReplicaId[] as [ReplicaId, ReplicaId];
   const disk = "00".repeat(16);
   const at = (slot: number) => instanceId(two, slot as Slot);

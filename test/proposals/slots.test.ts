@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { instanceId, instanceName, slotOf } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
-import { formed, set, until } from "../support/memory-cluster.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 
 const one = 1 as ReplicaId;
 

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createStop } from "../../proposals/stop.ts";
 import { sleepBy, within } from "../../proposals/timers.ts";
-import { systemClock } from "../../server/clock.ts";
-import { codeOf, formed, set } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, formed, set } from "../support/virtual-cluster.ts";
 
 /** Who is told when two listeners are there, one of which stops again, and one that was removed. */
 function told({ signal, abort }: ReturnType<typeof createStop>): string[] {
@@ -76,9 +76,9 @@ test("work that ends in time leaves no timer, and what fails later fails unheard
 
 test("a replica that has stopped asks nobody about what it was writing down just then", async (t) => {
   const cluster = await formed(t);
-  cluster.site(1).hooks = { latency: () => systemClock.sleep(200) };
+  cluster.site(1).hooks = { latency: () => virtualClock.sleep(200) };
   const proposing = codeOf(cluster.propose(1, set("a", "1"), 3_000));
-  await systemClock.sleep(50);
+  await virtualClock.sleep(50);
   const stopping = cluster.process(1).stop();
   let asked = 0;
   cluster.intercept(({ from, request }) => {
@@ -87,6 +87,6 @@ test("a replica that has stopped asks nobody about what it was writing down just
   });
   assert.equal(await proposing, "outcomeUnknown");
   await stopping;
-  await systemClock.sleep(50);
+  await virtualClock.sleep(50);
   assert.equal(asked, 0);
 });

@@ -8,6 +8,7 @@ import { parseOutcome } from "../../proposals/store/pack.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Command, InstanceRecord, Key, Write } from "../../protocol/types.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { increment, instance, put, putAll } from "./store-harness.ts";
 
 const entry = (confirmed: boolean, bytes = 1): CacheEntry => {
@@ -79,7 +80,7 @@ test("a transaction that lost a race loads again only what another process has c
 
 test("nothing is built on a transaction that was itself built on one that lost a race", async () => {
   const disk = createMemoryDisk();
-  const latency = () => new Promise<void>((resolve) => setTimeout(resolve, 10));
+  const latency = () => virtualClock.sleep(10);
   const [store, other] = [openMemoryStore({ disk, processId: "p", latency }), openMemoryStore({ disk, processId: "q", latency })];
   const count = (...names: string[]) => names.map((name) => increment(name));
   const together = (steps: ReturnType<typeof count>) => (tx: Transaction) => void steps.map((step) => step(tx));
@@ -96,7 +97,7 @@ test("nothing is built on a transaction that was itself built on one that lost a
       });
     together(count("a", "b"))(tx);
   });
-  await new Promise((resolve) => setTimeout(resolve, 5));
+  await virtualClock.sleep(5);
   await Promise.all([first, store.transact(together(count("b", "c")))]);
   await third;
   assert.equal(runs.third, 1);

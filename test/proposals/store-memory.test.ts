@@ -4,7 +4,10 @@ import { StoreInDoubt } from "../../proposals/ports.ts";
 import { createMemoryDisk, type Fate, type MemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import { createUnencodedSealing } from "../../proposals/store/sealing.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { createDice } from "../../sim/random.ts";
 import { copyMemoryDisk } from "../support/disk-copy.ts";
+import { seed } from "../support/seed.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { storeContract } from "./store-contract.ts";
 import { id, increment, put } from "./store-harness.ts";
 
@@ -51,7 +54,7 @@ test("transactions that load many values go on a few at a time", async () => {
   const keys = Array.from({ length: 512 }, (_, i) => `k${i}`);
   const writes = keys.map((key) => put(key, "x", 1));
   await openMemoryStore({ disk, processId: "p" }).transact((tx) => writes.forEach((write) => void tx.put(write)));
-  const latency = () => new Promise<void>((resolve) => setTimeout(resolve, 1));
+  const latency = () => virtualClock.sleep(1);
   const store = openMemoryStore({ disk, processId: "q", latency, cacheEntriesMax: 1 });
   const loaded = new Set<number>();
   let most = 0;
@@ -96,23 +99,24 @@ describe("memory store: faults", () => {
 
   test("one write of another process costs those that are built on each other a round trip, and not all that follow", async () => {
     const disk = createMemoryDisk();
-    const latency = () => new Promise<void>((resolve) => setTimeout(resolve, 1));
+    const latency = () => virtualClock.sleep(1);
     const [store, other] = [openMemoryStore({ disk, processId: "p", latency }), openMemoryStore({ disk, processId: "q", latency })];
+    const dice = createDice(`${seed}`);
     let over = false;
     let refused = 0;
     const counts = Array.from({ length: 32 }, async () => {
       let count = 0;
       for (; !over; count++) {
-        await new Promise((resolve) => setTimeout(resolve, 3 * Math.random()));
+        await virtualClock.sleep(3 * dice.next());
         await store.transact(increment("n")).catch(() => refused++);
       }
       return count;
     });
     for (let i = 0; i < 4; i++) {
-      await new Promise((resolve) => setTimeout(resolve, 150));
+      await virtualClock.sleep(150);
       await other.transact(increment("n"));
     }
-    await new Promise((resolve) => setTimeout(resolve, 150));
+    await virtualClock.sleep(150);
     over = true;
     await Promise.all(counts);
     assert.equal(refused, 0);

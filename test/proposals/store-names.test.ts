@@ -7,10 +7,10 @@ import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createDice, type Dice } from "../../sim/random.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
+import { seed } from "../support/seed.ts";
 import { put } from "./store-harness.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-const { SEED: seed = `${Date.now()}` } = process.env as { SEED?: string };
 
 async function start(t: TestContext, args: readonly string[] = []) {
   const redis = await startRedis({ args });
@@ -68,7 +68,7 @@ async function encodings({ url }: TestRedis): Promise<string[]> {
 for (const args of [[], ["--zset-max-listpack-entries", "8"]])
   test(`names in leaves are those of a plain set ${args.join(" ")}: SEED=${seed}`, async (t) => {
     const { redis, open } = await start(t, args);
-    const [store, model, dice] = [await open("a"), { keys: new Set<string>() }, createDice(seed)];
+    const [store, model, dice] = [await open("a"), { keys: new Set<string>() }, createDice(`${seed}`)];
     for (let round = 0; round < 120; round++) {
       await change(store, model, dice, round % 60 < 40);
       await store.moveNames(dice.between(1, 200));
@@ -104,7 +104,7 @@ test("names after an empty leaf are listed", async (t) => {
 
 test(`names are moved while they change, by processes that end and a Redis that is killed: SEED=${seed}`, async (t) => {
   const { redis, open } = await start(t);
-  const [model, dice] = [{ keys: new Set<string>() }, createDice(seed)];
+  const [model, dice] = [{ keys: new Set<string>() }, createDice(`${seed}`)];
   let store = await open("first");
   for (let i = 0; i < 50; i++) await change(store, model, dice, true);
   await compare(store, model, dice);

@@ -8,6 +8,7 @@ import { StoreInDoubt } from "../../proposals/ports.ts";
 import { openRedisStore, type RedisStore } from "../../proposals/store/redis.ts";
 import type { RedisStoreOptions } from "../../proposals/store/redis-options.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { until } from "../support/memory-cluster.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { storeContract } from "./store-contract.ts";
 import { increment, put } from "./store-harness.ts";
@@ -99,13 +100,7 @@ async function startWire(port: number): Promise<Wire> {
   return wire;
 }
 
-async function waitFor(what: () => boolean | Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 500; i++) {
-    if (await what()) return;
-    await sleep(10);
-  }
-  throw new Error("waited in vain");
-}
+const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds, 60_000);
 
 const versionOf = async (store: RedisStore, key = "n") => (await store.read("value", [key]))[0]?.version ?? 0;
 
@@ -173,7 +168,7 @@ describe("redis store: connection", () => {
 
   test("no reply and no way back: in doubt, new ones refused at once, and service when the wire is back", () =>
     withWire(async ({ wire, bench, observer }) => {
-      const store = await bench.open({ url: wire.url, commandTimeoutMs: 200, resendMs: 300 });
+      const store = await bench.open({ url: wire.url, commandTimeoutMs: 2_000, resendMs: 300 });
       await store.transact(increment("n"));
       wire.swallow = true;
       const doubtful = store.transact(increment("n"));
@@ -190,7 +185,7 @@ describe("redis store: connection", () => {
 
   test("who only reads leaves a connection without answers, too", () =>
     withWire(async ({ wire, bench }) => {
-      const store = await bench.open({ url: wire.url, commandTimeoutMs: 200 });
+      const store = await bench.open({ url: wire.url, commandTimeoutMs: 2_000 });
       wire.swallow = true;
       await assert.rejects(store.read("value", ["n"]), isNotReady);
       await waitFor(() => !store.reachable());

@@ -9,6 +9,7 @@ import { createSender, type Sender } from "../../proposals/store/redis-sender.ts
 import { type Script, scriptsFor } from "../../proposals/store/scripts.ts";
 import { createDice, type Dice } from "../../sim/random.ts";
 import { startRedis } from "../support/redis.ts";
+import { seed } from "../support/seed.ts";
 
 const PREFIX = "t\xe9st:";
 /** With the prefix they have 26 to 37 bytes: from 32 on, a text is packed in another way. */
@@ -70,8 +71,6 @@ function inOrder({ counter, failed }: BatchOutcome): BatchOutcome {
   return { counter, failed: failed.map((checks) => [...checks].sort((a, b) => a - b)) };
 }
 
-const { SEED: seed = `${Date.now()}` } = process.env as { SEED?: string };
-
 for (const format of [1, 4])
   test(`the same batches end in the same way in Redis and in memory, format ${format}: SEED=${seed}`, async (t) => {
     const redis = await startRedis();
@@ -86,7 +85,7 @@ for (const format of [1, 4])
     const run = ({ source, keys }: Script, ...args: string[]) => client.call("EVAL", source, keys.length, ...keys, ...args);
     if (format === 4) assert.equal(await run(moveNames, "0"), 1);
     const claimKey = Buffer.from(PREFIX + (format === 4 ? SETS.claim : SETS.earlyClaim), "latin1");
-    const dice = createDice(seed);
+    const dice = createDice(`${seed}`);
     for (let i = 0; i < BATCHES; i++) {
       const process = dice.pick(processes);
       // The first one changes the digest and nothing else.

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { limits } from "../../protocol/limits.ts";
 import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
-import { formed, type Process, set, until } from "../support/memory-cluster.ts";
+import { formed, type Process, set, until } from "../support/virtual-cluster.ts";
 
 describe("an instance that holds up others", () => {
   test("63: is left to an owner that answers, also by another process of the owner's replica", async (t) => {
@@ -20,12 +20,10 @@ describe("an instance that holds up others", () => {
     });
     const propose = (value: string) =>
       (leading as Process).replica.propose({ commands: [set("a", value)], idempotencyKey: null, timeoutMs: 10_000 });
-    const startMs = performance.now();
     const slow = propose("1");
     await until("it was sent", () => first !== null);
     const [answer, behind] = await Promise.all([slow, propose("2")]);
-    // A machine that stood still for so long has used up the patience.
-    if (performance.now() - startMs < limits.ownerPatienceMs) assert.deepEqual([recovered, answer.instance], [[], first]);
+    assert.deepEqual([recovered, answer.instance], [[], first]);
     assert.equal(behind.outcome.kind, "results");
   });
 

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Store } from "../../proposals/ports.ts";
 import type { Command, Key, ReplicaId, Slot, Write } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { withLimits } from "../support/limits.ts";
-import { codeOf, set, textOf, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { codeOf, set, textOf, until } from "../support/virtual-cluster.ts";
 import { altered, copied, copiedAlmost, faulty, holding, isKey, unaware, withNewcomer } from "./newcomer.ts";
 
 const [one] = [1 as ReplicaId];
@@ -80,7 +80,7 @@ test("10b: what was found of one copy does not throw away the next", async (t) =
   await until("a new copy is on its way through epoch 1", () => on.state.isHeld);
   assert.equal(await cluster.local(2, "late"), "right");
   late.state.release();
-  await systemClock.sleep(200);
+  await virtualClock.sleep(200);
   on.state.release();
   await changed;
   assert.deepEqual([...beside.learnings, ...newcomer.learnings], ["learn-2", "copy anew: since the end of epoch 1, from 1"]);
@@ -117,7 +117,7 @@ test("10b: what a copy that was given up had executed is in the next one", async
   assert.equal(await codeOf(copied(newcomer)), "notReady");
   assert.equal(downloads, 2);
   // The process that has yet to hear of all this looks at what is executed meanwhile.
-  await systemClock.sleep(600);
+  await virtualClock.sleep(600);
   await copied(newcomer, "", 3);
   restore();
   cluster.intercept(null);

@@ -3,7 +3,7 @@ import type { Context } from "../../proposals/core/context.ts";
 import type { Peers, Ports } from "../../proposals/ports.ts";
 import { createContext } from "../../proposals/replica.ts";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
-import { systemRandom } from "../../server/clock.ts";
+import { createDice } from "../../sim/random.ts";
 
 export function loneContext(change: Partial<Ports> = {}): { readonly ctx: Context; readonly at: { ms: number } } {
   const at = { ms: 0 };
@@ -12,7 +12,7 @@ export function loneContext(change: Partial<Ports> = {}): { readonly ctx: Contex
     store: openMemoryStore({ disk: createMemoryDisk(), processId: "test" }),
     peers: { request: () => new Promise(() => {}), requestUrl: () => new Promise(() => {}), setAddresses: quiet } as unknown as Peers,
     clock: { monotonicMs: () => at.ms, wallMs: () => at.ms, after: () => quiet, sleep: () => new Promise(() => {}), busyShare: () => 0 },
-    random: { ...systemRandom, next: () => 0.5 },
+    random: { ...createDice("lone context"), next: () => 0.5 },
     workflows: {} as Ports["workflows"],
     log: { debug: quiet, info: quiet, warn: quiet, error: quiet },
     meter: { count: quiet, observe: quiet },
