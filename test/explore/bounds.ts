@@ -1,4 +1,4 @@
-/** The bounds that are explored: all of them by `npm run explore`, in the tests as far as their time goes. */
+/** The bounds that are explored: all of them by `npm run explore`, in the tests up to a number of states. */
 import { type Bound, type CommandPlan, conflicting } from "./setup.ts";
 
 const plan = (owner: number, key: string, recoveries: number): CommandPlan => ({ owner, key, recoveries });
@@ -7,30 +7,28 @@ function bound(name: string, n: number, commands: readonly CommandPlan[], more: 
   return { name: `n=${n}, ${name}`, n, commands, phantoms: false, sharedCounters: false, ...more };
 }
 
-/** Seconds. The small ones take a few, but nobody knows how slow a machine is. */
-const toTheEnd = 600;
-
-export const bounds: readonly { readonly bound: Bound; readonly secondsInTests: number }[] = [
-  { bound: conflicting(3, [2]), secondsInTests: toTheEnd },
-  { bound: bound("1 command, 1 recovery that may come before it", 3, [plan(1, "k", 1)], { phantoms: true }), secondsInTests: toTheEnd },
+/** `isSmall`: it has few enough states for the slow tests to visit them all. */
+export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean }[] = [
+  { bound: conflicting(3, [2]), isSmall: true },
+  { bound: bound("1 command, 1 recovery that may come before it", 3, [plan(1, "k", 1)], { phantoms: true }), isSmall: true },
   {
     bound: bound("1 command, 2 recoveries that may share a counter", 3, [plan(1, "k", 2)], { sharedCounters: true }),
-    secondsInTests: toTheEnd,
+    isSmall: true,
   },
-  { bound: conflicting(3, [1, 0]), secondsInTests: toTheEnd },
-  { bound: bound("2 commands of one owner, 1+0 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 0)]), secondsInTests: toTheEnd },
-  { bound: bound("2 commands of one owner, 1+1 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 1)]), secondsInTests: 1 },
-  { bound: conflicting(3, [1, 1]), secondsInTests: 1 },
-  { bound: bound("2 commands that do not conflict, 1+1 recoveries", 3, [plan(1, "k", 1), plan(2, "l", 1)]), secondsInTests: 1 },
-  { bound: conflicting(4, [1]), secondsInTests: toTheEnd },
-  { bound: conflicting(4, [1, 0]), secondsInTests: 1 },
-  { bound: conflicting(4, [1, 1]), secondsInTests: 1 },
-  { bound: conflicting(5, [1]), secondsInTests: toTheEnd },
-  { bound: conflicting(5, [1, 0]), secondsInTests: 1 },
-  { bound: conflicting(5, [1, 1]), secondsInTests: 1 },
-  { bound: conflicting(3, [1, 0, 0]), secondsInTests: 1 },
-  { bound: conflicting(3, [1, 1, 1]), secondsInTests: 1 },
-  { bound: conflicting(5, [1, 1, 1]), secondsInTests: 1 },
+  { bound: conflicting(3, [1, 0]), isSmall: true },
+  { bound: bound("2 commands of one owner, 1+0 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 0)]), isSmall: true },
+  { bound: bound("2 commands of one owner, 1+1 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 1)]), isSmall: false },
+  { bound: conflicting(3, [1, 1]), isSmall: false },
+  { bound: bound("2 commands that do not conflict, 1+1 recoveries", 3, [plan(1, "k", 1), plan(2, "l", 1)]), isSmall: false },
+  { bound: conflicting(4, [1]), isSmall: true },
+  { bound: conflicting(4, [1, 0]), isSmall: false },
+  { bound: conflicting(4, [1, 1]), isSmall: false },
+  { bound: conflicting(5, [1]), isSmall: true },
+  { bound: conflicting(5, [1, 0]), isSmall: false },
+  { bound: conflicting(5, [1, 1]), isSmall: false },
+  { bound: conflicting(3, [1, 0, 0]), isSmall: false },
+  { bound: conflicting(3, [1, 1, 1]), isSmall: false },
+  { bound: conflicting(5, [1, 1, 1]), isSmall: false },
 ];
 
 /** What is too large is walked through at random as well. */

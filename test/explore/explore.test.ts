@@ -1,46 +1,34 @@
-/** The shipped acceptor, owner and recovery, in every order of messages, losses and crashes that small bounds allow. */
+/** A short exploration of the shipped acceptor, owner and recovery. explore.slow.test.ts covers every bound. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { bounds, walked } from "./bounds.ts";
+import { seed } from "../support/seed.ts";
 import { explore } from "./explorer.ts";
 import { linesOf, linesOfWalks } from "./report.ts";
+import { conflicting } from "./setup.ts";
 import { walk } from "./walks.ts";
 
-const secondsOfWalks = 0.7;
-const seed = Date.now() % 2 ** 31;
+const secondsMax = Number.POSITIVE_INFINITY;
 
 describe("no interleaving breaks an invariant", () => {
-  const met = new Set<string>();
-  for (const { bound, secondsInTests } of bounds) {
-    test(bound.name, (t) => {
-      const report = explore(bound, { statesMax: 1e7, secondsMax: secondsInTests });
-      t.diagnostic(linesOf(report)[0] ?? "");
-      for (const each of report.met) met.add(each);
+  for (const { bound, exhausted } of [
+    { bound: conflicting(3, [1]), exhausted: true },
+    { bound: conflicting(4, [1]), exhausted: true },
+    { bound: conflicting(3, [1, 1]), exhausted: false },
+  ]) {
+    test(bound.name, () => {
+      const report = explore(bound, { statesMax: 3_000, secondsMax });
       assert.equal(report.violation, null, linesOf(report).join("\n"));
+      assert.equal(report.exhausted, exhausted);
     });
   }
-
-  test("every kind of end was met", () => {
-    const kinds = [
-      "Nop committed",
-      "Nop recovered",
-      "fast commit",
-      "slow path",
-      "validation",
-      "value committed",
-      "value recovered",
-      "waiting",
-    ];
-    assert.deepEqual([...met].sort(), kinds);
-  });
 });
 
 describe("no random walk breaks an invariant", () => {
-  for (const bound of walked) {
-    test(`${bound.name}, seed ${seed}`, (t) => {
-      const result = walk(bound, { seed, walksMax: 1e6, secondsMax: secondsOfWalks });
-      t.diagnostic(linesOfWalks(result)[0] ?? "");
+  for (const bound of [conflicting(3, [2, 2]), conflicting(5, [1, 1])]) {
+    test(`${bound.name}, SEED=${seed}`, () => {
+      const result = walk(bound, { seed, walksMax: 10, secondsMax });
       assert.equal(result.violation, null, linesOfWalks(result).join("\n"));
+      assert.ok(result.ends.values + result.ends.nops > 0, "no walk reached a commit");
     });
   }
 });

@@ -1,11 +1,11 @@
 /** What people save is read, or refused with its place and cause, and never quoted. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { decodeText } from "../../input/decode.ts";
 import { InputError } from "../../input/input-error.ts";
 import { parseJson } from "../../input/json.ts";
 import { nearestName, unknownName } from "../../input/nearest-name.ts";
+import { fc } from "../support/fast-check.ts";
 
 const bytes = (...parts: (string | number[])[]) =>
   Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : Buffer.from(part))));

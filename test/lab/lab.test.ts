@@ -1,4 +1,4 @@
-/** The lab: latencies known beforehand, safety of every protocol, and the same figures from the same seed. */
+/** The lab: latencies that are known beforehand, its judge, and its input. conflicts.slow.test.ts has the runs with conflicts. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { judgeOrders, judgeTime } from "../../lab/judge.ts";
@@ -6,14 +6,8 @@ import { builtIn, LabInputError, parseMatrix, roundTripMs } from "../../lab/matr
 import { quorumMs } from "../../lab/plan.ts";
 import type { LabReport } from "../../lab/report.ts";
 import { runSetting } from "../../lab/run.ts";
-import { defaults, isShipped, type Operation, type ProtocolName, protocolNames, type Setting } from "../../lab/setting.ts";
-
-const five = ["CA", "VA", "EU", "OR", "JP"];
-
-function setting(protocol: ProtocolName, share: number, more: Partial<Setting> = {}): Setting {
-  const workload = { ...defaults.workload, keys: { kind: "conflicts", share } as const, clientsPerRegion: 2 };
-  return { ...defaults, matrix: builtIn, placement: five, protocol, workload, seconds: 2, warmupSeconds: 0.5, ...more };
-}
+import type { Operation, ProtocolName } from "../../lab/setting.ts";
+import { five, setting } from "./short-run.ts";
 
 function assertWrites(report: LabReport, expected: (region: string) => number): void {
   for (const { region, write, operations } of report.regions) {
@@ -60,31 +54,6 @@ test("a linearizable read of the shipped protocol takes the round trip to a majo
   const workload = { ...setting("epaxos-star", 0).workload, readShare: 1 };
   const report = await runSetting(setting("epaxos-star", 0, { workload }));
   for (const { region, read } of report.regions) assert.equal(read?.p50.toFixed(1), quorumMs(builtIn, region, five, 3).toFixed(1));
-});
-
-describe("under conflicts, late messages and reads every run is safe", () => {
-  // runSetting throws where it was not: decisions, orders of writes, real time, and the simulator's invariants.
-  for (const protocol of protocolNames) {
-    for (const seed of isShipped(protocol) ? [1] : [1, 2, 3]) {
-      test(`${protocol}: seed ${seed}`, async () => {
-        const workload = { ...setting(protocol, 0.5).workload, readShare: 0.3 };
-        const report = await runSetting(setting(protocol, 0.5, { workload, seed, jitter: 0.5 }));
-        assert.equal(report.unanswered, 0);
-      });
-    }
-  }
-});
-
-test("with f = 1 Atlas and Tempo need one round whatever the conflicts; EPaxos* does not", async () => {
-  for (const protocol of ["atlas-f1", "tempo-f1"] as const) assert.equal((await runSetting(setting(protocol, 1))).fastShare, 1);
-  assert.ok(((await runSetting(setting("epaxos-star", 1))).fastShare as number) < 1);
-});
-
-test("the same seed gives the same report, another one does not", async () => {
-  const run = (seed: number) => runSetting(setting("epaxos-star", 0.3, { seed, jitter: 0.1, seconds: 2 }));
-  const first = await run(7);
-  assert.deepEqual(await run(7), first);
-  assert.notDeepEqual(await run(8), first);
 });
 
 describe("the judge", () => {

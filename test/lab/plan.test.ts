@@ -25,11 +25,11 @@ test("users in California: Oregon is nearest, and matters most when it is gone",
 });
 
 test("it agrees with what the lab runs", async () => {
-  for (const home of ["CA", "VA", "EU"]) {
-    const expected = latencyOf({ ...input, users: [{ region: home, weight: 1 }], conflictShare: 0 }, ["CA", "VA", "EU"], null);
-    const workload = { ...defaults.workload, keys: { kind: "conflicts", share: 0 } as const, clientsPerRegion: 1 };
-    const placement = ["CA", "VA", "EU"];
-    const run = await runSetting({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star", workload, seconds: 2 });
+  const workload = { ...defaults.workload, keys: { kind: "conflicts", share: 0 } as const, clientsPerRegion: 1 };
+  const placement = ["CA", "VA", "EU"];
+  const run = await runSetting({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star", workload, seconds: 2 });
+  for (const home of placement) {
+    const expected = latencyOf({ ...input, users: [{ region: home, weight: 1 }], conflictShare: 0 }, placement, null);
     assert.equal(run.regions.find(({ region }) => region === home)?.write?.p50.toFixed(2), expected.writeP50.toFixed(2));
   }
 });

@@ -41,7 +41,7 @@ export const forgetting: readonly Mutant[] = [
     "let found = known.get(state);",
     "let found: Forgetting | undefined = ((globalThis as { first?: Forgetting }).first ??= decodeMembers(state.value).forgetting);",
     "protocol/forgetting: step 3",
-    "sim/forget: a write that became a Nop",
+    "sim/forget.slow: a write that became a Nop",
   ),
   mutant(
     "F",
@@ -49,7 +49,7 @@ export const forgetting: readonly Mutant[] = [
     "proposals/forgetting/forget.ts",
     "covers(ctx.known.progress.globalFloor, begun.day.instance)",
     "begun.day.instance > 0",
-    "sim/forget: nothing is forgotten while",
+    "sim/forget.slow: nothing is forgotten while",
   ),
   mutant(
     "F",
@@ -58,7 +58,7 @@ export const forgetting: readonly Mutant[] = [
     "const { outcome } = await propose(ctx, { commands, idempotencyKey: null, timeoutMs: limits.timeoutDefaultMs });",
     `const outcome = { kind: "results" };
     await ctx.store.transact((tx) => old.forEach(({ key }) => tx.put({ kind: "value", id: key, record: null })));`,
-    "sim/forget: a deleted key is forgotten",
+    "sim/forget.slow: a deleted key is forgotten",
   ),
   mutant(
     "F",
@@ -66,7 +66,7 @@ export const forgetting: readonly Mutant[] = [
     "proposals/write/propose.ts",
     "isLast ? Number.MAX_SAFE_INTEGER :",
     "isLast ? 1 :",
-    "sim/forget: a deleted key is forgotten",
+    "sim/forget.slow: a deleted key is forgotten",
   ),
   {
     section: "F",
@@ -75,7 +75,7 @@ export const forgetting: readonly Mutant[] = [
       { file: "proposals/forgetting/forget.ts", from: "if (day < present.day)", to: "if (day <= present.day)" },
       { file: "proposals/forgetting/forget.ts", from: "day < present.day - 1 &&", to: "day < present.day &&" },
     ],
-    tests: [testRef("sim/forget: a deleted key is forgotten")],
+    tests: [testRef("sim/forget.slow: a deleted key is forgotten")],
   },
   {
     section: "F",
@@ -84,7 +84,7 @@ export const forgetting: readonly Mutant[] = [
       { file: "proposals/forgetting/forget.ts", from: "ctx.closedHour < closableHour(nowMs) - count", to: "count === 0" },
       { file: "proposals/forgetting/forget.ts", from: "Math.max(stampHour(nowMs), ctx.closedHour)", to: "ctx.closedHour" },
     ],
-    tests: [testRef("sim/forget: a day takes a day")],
+    tests: [testRef("sim/forget.slow: a day takes a day")],
   },
   mutant(
     "F",
@@ -92,7 +92,7 @@ export const forgetting: readonly Mutant[] = [
     "proposals/forgetting/forget.ts",
     "ctx.closedHour < closableHour(nowMs) - count",
     "count === 0",
-    "sim/forget: clocks that were a year ahead",
+    "sim/forget.slow: clocks that were a year ahead",
   ),
   mutant(
     "F",

@@ -16,7 +16,7 @@ export const leases: readonly Mutant[] = [
     "proposals/leases/leases.ts",
     "ctx.random.id().slice(CLUSTER_DIGITS)",
     '"0".repeat(24)',
-    "sim/leases: H6",
+    "sim/leases.slow: H6",
   ),
   mutant(
     "L",
@@ -40,7 +40,7 @@ export const leases: readonly Mutant[] = [
     "proposals/leases/watch-time.ts",
     "return heard.sort((a, b) => b - a)[thresholds(voters.length).slow - 1] as number;",
     "return Math.max(...heard);",
-    "sim/leases: H4",
+    "sim/leases.slow: H4",
   ),
   mutant(
     "L",
@@ -56,7 +56,7 @@ export const leases: readonly Mutant[] = [
     "proposals/leases/end-leases.ts",
     "if (!mayDelete || watchedMs - sinceMs >= turnMs(ctx, id))",
     "if (!mayDelete)",
-    "sim/leases: H13",
+    "sim/leases.slow: H13",
   ),
   mutant(
     "L",

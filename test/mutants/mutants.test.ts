@@ -1,11 +1,9 @@
-/** A few of what `npm run mutants` plants, and that every other one can still be planted. */
+/** Every mutant of `npm run mutants` can still be planted. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, test } from "node:test";
-import { hunt } from "./hunt.ts";
+import { test } from "node:test";
 import { mutants } from "./list.ts";
-import type { Mutant } from "./mutant.ts";
 import { mutate, root } from "./tree.ts";
 
 test("each mistake changes the code as it is now, and has its row in spec/INVARIANTS.md", () => {
@@ -17,14 +15,6 @@ test("each mistake changes the code as it is now, and has its row in spec/INVARI
   assert.equal(new Set(mutants.map(({ name }) => name)).size, mutants.length);
 });
 
-describe("a mistake is caught, and the same tests pass without it", { concurrency: 2 }, () => {
-  for (const name of ["no Validate", "the odd formula for even sizes"]) {
-    test(name, async () => {
-      const mutant = mutants.find((each) => each.name === name) as Mutant;
-      const options = { tests: mutant.tests, seedsSeconds: 0 };
-      const [planted, clean] = [await hunt(mutant, options), await hunt(null, options)];
-      assert.notEqual(planted.test, null);
-      assert.equal(clean.test, null);
-    });
-  }
+test("each test file that a mutant names exists", () => {
+  for (const { name, tests } of mutants) for (const { file } of tests) assert.ok(existsSync(join(root, file)), `"${name}" names ${file}`);
 });

@@ -1,7 +1,6 @@
 /** What holds at one voter after any requests in any order. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { stepAcceptor } from "../../protocol/acceptor.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
@@ -9,6 +8,7 @@ import { ownerOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
 import type { AcceptorRequest } from "../../protocol/messages.ts";
 import type { Ballot, Deps, InstanceId, Value } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { id, key } from "./arbitrary.ts";
 import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";

@@ -1,9 +1,9 @@
 /** Random small values for properties: few replicas and slots, so that sets overlap. */
-import fc from "fast-check";
 import { makeDeps } from "../../protocol/deps.ts";
 import { frontierOf } from "../../protocol/frontier.ts";
 import { instanceId, replicaId, slot } from "../../protocol/ids.ts";
 import type { Deps, Frontier, InstanceId, Key, Members, Settled } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 
 export const id = (replica: number, position: number): InstanceId => instanceId(replicaId(replica), slot(position));
 export const key = (text: string): Key => text as Key;

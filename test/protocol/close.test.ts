@@ -1,13 +1,13 @@
 /** One decree closes an epoch: spec/RECONFIGURE.md steps 6 and 7. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { makeLink } from "../../protocol/chain.ts";
 import { chooseClose, closeAccept, closePrepare, reserveCloseBallot } from "../../protocol/cluster.ts";
 import { replicaId } from "../../protocol/ids.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { NOTHING_SETTLED } from "../../protocol/settled.ts";
 import type { Ballot, ChainLink, ReplicaId } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { noMembers } from "./arbitrary.ts";
 import { ballot, chain, epoch, first, hash, ids, replica, second, settled, third } from "./chain-records.ts";

@@ -1,7 +1,6 @@
 /** The steps of spec/RECONFIGURE.md. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { isVoter, linkOf, linkText, makeLink, statusOf, verifyLinks } from "../../protocol/chain.ts";
 import {
   activate,
@@ -19,6 +18,7 @@ import { covers, frontierOf } from "../../protocol/frontier.ts";
 import { instanceName, replicaId } from "../../protocol/ids.ts";
 import { inSettled, NOTHING_SETTLED } from "../../protocol/settled.ts";
 import type { ChainLink, InstanceId, InstanceRecord, ReplicaId, Slot, Write } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { testView } from "../support/view.ts";
 import { allIds, anyFrontier, anyId, anySettled, id, noMembers } from "./arbitrary.ts";
 import { ballot, chain, epoch, first, hash, ids, instance, replica, rival, second, settled, third } from "./chain-records.ts";

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import {
   accessesConflict,
   BUCKETS_PER_HOUR,
@@ -11,6 +10,7 @@ import {
   stampHour,
 } from "../../protocol/conflict.ts";
 import type { Access, Command, Entry, Idempotency, Payload } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { payloadsConflict } from "../support/payloads-conflict.ts";
 import { bytes, key } from "./arbitrary.ts";
 

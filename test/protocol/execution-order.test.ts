@@ -1,10 +1,10 @@
 /** PROPOSAL 53 and 53a against a slow obvious version of it, and one order everywhere (I11). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
 import { instanceName, ownerOf } from "../../protocol/ids.ts";
 import type { InstanceId, Payload, Slot, Write } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { payloadsConflict } from "../support/payloads-conflict.ts";
 import type { TestView } from "../support/view.ts";
 import { allIds, anyId, id } from "./arbitrary.ts";

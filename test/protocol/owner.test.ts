@@ -1,12 +1,12 @@
 /** Steps 16 to 18 of spec/PROPOSAL.md: bad counts first. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { unionDeps } from "../../protocol/deps.ts";
 import { replicaId } from "../../protocol/ids.ts";
 import { concludePreAccepts } from "../../protocol/owner.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Deps, ReplicaId } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { id } from "./arbitrary.ts";
 import { deps } from "./voters.ts";
 

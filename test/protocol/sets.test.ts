@@ -1,7 +1,6 @@
 /** ids, ballots, quorums, frontiers, deps. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { compareBallots, nextBallot, ownerBallot } from "../../protocol/ballot.ts";
 import { hasDep, makeDeps, sameDeps, unionDeps } from "../../protocol/deps.ts";
 import {
@@ -27,6 +26,7 @@ import {
 } from "../../protocol/ids.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Ballot, Epoch } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { allIds, anyDeps, anyFrontier, anyId, id } from "./arbitrary.ts";
 
 describe("instance ids", () => {

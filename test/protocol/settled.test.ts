@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { covers, frontierOf } from "../../protocol/frontier.ts";
 import { ownerOf, slotOf } from "../../protocol/ids.ts";
 import { boundary, idsOf, inSettled, mergeSettled } from "../../protocol/settled.ts";
+import { fc } from "../support/fast-check.ts";
 import { allIds, anyFrontier, anySettled } from "./arbitrary.ts";
 
 describe("settled sets", () => {

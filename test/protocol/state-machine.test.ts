@@ -1,7 +1,6 @@
 /** One row per sentence of spec/KEYS.md. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { BUCKETS_PER_HOUR, bucketName } from "../../protocol/conflict.ts";
 import { addToCounter, formatCounter, parseCounter } from "../../protocol/counter.ts";
 import { rowMayGo } from "../../protocol/idempotency.ts";
@@ -19,6 +18,7 @@ import type {
   SimpleResult,
   Step,
 } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 import { type TestView, testView } from "../support/view.ts";
 import { bytes, id, key } from "./arbitrary.ts";
 

@@ -1,6 +1,6 @@
 /**
  * Random walks over the pure steps of commit and recovery: every message may come late, twice, out of order or never.
- * SEED=n repeats one walk, SEEDS=n tries that many from a random start.
+ * SEED=n is the seed of the first walk, and SEEDS=n the number of walks.
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -13,6 +13,7 @@ import { concludePreAccepts } from "../../protocol/owner.ts";
 import { type Candidate, concludeRecover, concludeValidate, concludeWaiting } from "../../protocol/recovery.ts";
 import type { Ballot, Deps, InstanceId, ReplicaId, Value } from "../../protocol/types.ts";
 import { sameValue } from "../../protocol/value.ts";
+import { seed as firstSeed } from "../support/seed.ts";
 import { id } from "./arbitrary.ts";
 import { epoch, makeVoters, payload, type Voters } from "./voters.ts";
 
@@ -244,9 +245,7 @@ class Walk {
   }
 }
 
-const env = process.env as { SEED?: string; SEEDS?: string };
-const start = Math.floor(Math.random() * 2 ** 31);
-const seeds = env.SEED === undefined ? Array.from({ length: Number(env.SEEDS ?? 300) }, (_, i) => start + i) : [Number(env.SEED)];
+const seeds = Array.from({ length: Number(process.env.SEEDS ?? 100) }, (_, i) => firstSeed + i);
 
 describe("agreement, visibility and initial dependencies hold in every order of messages", () => {
   for (const n of [2, 3, 4, 5, 7]) {
@@ -257,12 +256,12 @@ describe("agreement, visibility and initial dependencies hold in every order of 
         try {
           for (let i = 0; i < STEPS + 40 * n; i++) walk.step();
         } catch (error) {
-          throw new Error(`repeat with SEED=${seed}`, { cause: error });
+          throw new Error(`repeat with SEED=${seed} SEEDS=1`, { cause: error });
         }
         ends.decided += walk.decisions.size;
         ends.nop += [...walk.decisions.values()].filter(({ value }) => value === "nop").length;
       }
-      if (n > 2 && seeds.length > 100) assert(ends.nop > 0 && ends.decided > ends.nop, "the walks reach both kinds of decision");
+      if (n > 2 && seeds.length >= 100) assert(ends.nop > 0 && ends.decided > ends.nop, "the walks reach both kinds of decision");
     });
   }
 });

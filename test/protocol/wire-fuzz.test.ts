@@ -1,14 +1,15 @@
 /** Bytes that nobody meant to send: each decodes to something that encodes again, or is a MalformedError. SEED=n replays. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { MalformedError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import { decodeChange, decodeRecord, encodeChange, encodeRecord } from "../../protocol/wire/records.ts";
 import { decodeReply, decodeRequest, encodeReply, encodeRequest } from "../../protocol/wire/versioned.ts";
 import { anyReplyEnvelope, anyRequestEnvelope } from "../support/arbitraries.ts";
+import { fc } from "../support/fast-check.ts";
 import { mutate, randomOf } from "../support/mutations.ts";
+import { seed } from "../support/seed.ts";
 import {
   changeExample,
   newcomerHeader,
@@ -19,9 +20,8 @@ import {
   requestHeader,
 } from "../support/wire-examples.ts";
 
-const env = process.env as { SEED?: string; MUTATIONS?: string };
-const seed = Number(env.SEED ?? Math.floor(Math.random() * 2 ** 31));
-const mutations = Number(env.MUTATIONS ?? 100_000);
+/** test/fresh-seed.slow.test.ts runs more. */
+const mutations = Number(process.env.MUTATIONS ?? 5_000);
 
 /** `again` decodes and encodes: the same bytes come out, where the format has one way to say a thing. */
 type Target = { readonly bytes: Uint8Array; readonly again: (bytes: Uint8Array) => Uint8Array; readonly canonical: boolean };
@@ -49,8 +49,7 @@ targets.push(
   { bytes: encodeChange(changeExample), again: (bytes) => encodeChange(decodeChange(bytes)), canonical: true },
 );
 
-// A decoder that takes a second for some message would take hours here.
-test(`${mutations} mutated messages and records: SEED=${seed}`, { timeout: 300_000 }, () => {
+test(`${mutations} mutated messages and records: SEED=${seed}`, () => {
   const random = randomOf(seed);
   let decoded = 0;
   for (let i = 0; i < mutations; i++) {

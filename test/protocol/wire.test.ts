@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import fc from "fast-check";
 import { InvariantViolation } from "../../protocol/assert.ts";
 import { EpoxyError, MalformedError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
@@ -18,6 +17,7 @@ import {
   SUPPORTED_VERSIONS,
 } from "../../protocol/wire/versioned.ts";
 import { anyChange, anyRecord, anyReplyEnvelope, anyRequestEnvelope } from "../support/arbitraries.ts";
+import { fc } from "../support/fast-check.ts";
 import { changeExample, recordExamples, replyExamples, replyHeader, requestExamples, requestHeader } from "../support/wire-examples.ts";
 
 const numRuns = 2000;

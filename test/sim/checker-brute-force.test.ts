@@ -4,11 +4,12 @@ import { describe, test } from "node:test";
 import { checkHistory } from "../../sim/checker/check-history.ts";
 import type { Operation } from "../../sim/checker/history.ts";
 import { createDice } from "../../sim/random.ts";
+import { seed as baseSeed } from "../support/seed.ts";
 import { randomHistory, type Shape, spoil } from "./checker-histories.ts";
 import { hasOrder } from "./checker-store.ts";
 
-/** SEED=name replays one history. */
-const { SEED: only, ROUNDS: rounds = "1500" } = process.env as { readonly SEED?: string; readonly ROUNDS?: string };
+/** HISTORY=name replays one history. test/fresh-seed.slow.test.ts runs more rounds. */
+const { HISTORY: only, ROUNDS: rounds = "200" } = process.env;
 
 const small: Shape = {
   operations: 6,
@@ -63,18 +64,18 @@ describe("as every order tried one by one", () => {
       const tally = { good: 0, bad: 0 };
       const shown: number[] = [];
       for (let round = 0; round < Number(rounds); round++) {
-        const seed = only ?? `${name} ${round}`;
+        const seed = only ?? `${baseSeed} ${name} ${round}`;
         const history = makeHistory(seed, shape);
         if (!history.some(({ status }) => status === "ok")) continue;
         const expected = hasOrder(history, { versions });
         tally[expected ? "good" : "bad"] += 1;
         const verdict = checkHistory(history, { versions });
-        assert.equal(verdict.verdict, expected ? "ok" : "violation", `SEED='${seed}'\n${print(history)}`);
+        assert.equal(verdict.verdict, expected ? "ok" : "violation", `HISTORY='${seed}'\n${print(history)}`);
         if (verdict.verdict === "violation") {
           assert.equal(
             hasOrder(verdict.operations, { versions }),
             false,
-            `SEED='${seed}' what is shown has an order\n${verdict.window}\n${print(history)}`,
+            `HISTORY='${seed}' what is shown has an order\n${verdict.window}\n${print(history)}`,
           );
           shown.push(verdict.operations.length / history.length);
         }

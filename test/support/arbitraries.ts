@@ -1,5 +1,4 @@
 /** fast-check arbitraries of the protocol's data, in normal form and in range. */
-import fc from "fast-check";
 import { footprints } from "../../protocol/conflict.ts";
 import { makeDeps } from "../../protocol/deps.ts";
 import { frontierOf } from "../../protocol/frontier.ts";
@@ -37,6 +36,7 @@ import type {
   Value,
   Write,
 } from "../../protocol/types.ts";
+import { fc } from "./fast-check.ts";
 
 /** A record in which every field is there and the prototype is Object's, as decoders make them. */
 function struct<T extends object>(fields: { readonly [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> {

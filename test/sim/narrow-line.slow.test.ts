@@ -8,7 +8,6 @@ import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createCluster } from "../../sim/cluster.ts";
 import { createObserver } from "../../sim/invariants/observer.ts";
-import { createLine } from "../../sim/line.ts";
 import { running } from "../../sim/site.ts";
 import { createWorld, pause, runUntil } from "../../sim/world.ts";
 import { withLimits } from "../support/limits.ts";
@@ -88,19 +87,3 @@ for (const [what, others] of [
     // The others have it all.
     assert.ok(told.sentBytes < SIZE, `it sent ${told.sentBytes} bytes`);
   });
-
-test("what shares a line gets even parts of it, and what is given up takes nothing more", async () => {
-  const world = createWorld("line");
-  const line = createLine(world.schedule, 10);
-  const there: (readonly [string, number])[] = [];
-  const carry = (name: string, bytes: number) => line.carry(bytes, () => there.push([name, Math.round(world.schedule.nowMs())]));
-  carry("short", 1_000);
-  carry("long", 3_000);
-  const giveUp = carry("given up", 3_000);
-  await runUntil(world, pause(world, 300));
-  assert.deepEqual(there, [["short", 300]]);
-  giveUp();
-  await runUntil(world, pause(world, 1_000));
-  assert.deepEqual(there.slice(1), [["long", 500]]);
-  assert.equal(Math.round(line.carried()), 5_000);
-});

@@ -1,0 +1,49 @@
+/** The shipped acceptor, owner and recovery, in every order of messages, losses and crashes that small bounds allow. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { freshSeed } from "../support/seed.ts";
+import { bounds, walked } from "./bounds.ts";
+import { explore } from "./explorer.ts";
+import { linesOf, linesOfWalks } from "./report.ts";
+import { walk } from "./walks.ts";
+
+const STATES_OF_LARGE_BOUND = 40_000;
+const WALKS = 50;
+const secondsMax = Number.POSITIVE_INFINITY;
+
+describe("no interleaving breaks an invariant", () => {
+  const met = new Set<string>();
+  for (const { bound, isSmall } of bounds) {
+    test(bound.name, (t) => {
+      const report = explore(bound, { statesMax: isSmall ? 1e7 : STATES_OF_LARGE_BOUND, secondsMax });
+      t.diagnostic(linesOf(report)[0] ?? "");
+      for (const each of report.met) met.add(each);
+      assert.equal(report.violation, null, linesOf(report).join("\n"));
+      if (isSmall) assert.ok(report.exhausted);
+    });
+  }
+
+  test("every kind of end was met", () => {
+    const kinds = [
+      "Nop committed",
+      "Nop recovered",
+      "fast commit",
+      "slow path",
+      "validation",
+      "value committed",
+      "value recovered",
+      "waiting",
+    ];
+    assert.deepEqual([...met].sort(), kinds);
+  });
+});
+
+describe("no random walk breaks an invariant", () => {
+  for (const bound of walked) {
+    test(`${bound.name}, SEED=${freshSeed}`, (t) => {
+      const result = walk(bound, { seed: freshSeed, walksMax: WALKS, secondsMax });
+      t.diagnostic(linesOfWalks(result)[0] ?? "");
+      assert.equal(result.violation, null, linesOfWalks(result).join("\n"));
+    });
+  }
+});

@@ -1,0 +1,39 @@
+/** Fresh seeds of the simulator, and the proof that a seed repeats its run. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { runSeed } from "../../sim/run.ts";
+import { runNode } from "../support/run-node.ts";
+import { freshSeed } from "../support/seed.ts";
+
+const SHARDS = 2;
+const SEEDS_EACH = 15;
+/** Fewer than in `npm run sim`: many short runs cover more combinations of faults. */
+const OPERATIONS = 60;
+
+describe("fresh seeds", { concurrency: SHARDS }, () => {
+  for (let shard = 0; shard < SHARDS; shard++) {
+    const options = ["--seeds", `${SEEDS_EACH}`, "--from", `${freshSeed + shard * SEEDS_EACH}`, "--operations", `${OPERATIONS}`];
+    test(`npm run sim -- ${options.join(" ")}`, async (t) => {
+      // The simulator allocates many short-lived objects, so a larger young generation saves garbage collection.
+      const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...options]);
+      t.diagnostic(output.trim().split("\n").slice(-3).join("; "));
+      assert.equal(code, 0, output);
+    });
+  }
+});
+
+describe("one seed is one run", () => {
+  for (const seed of [3, 8]) {
+    test(`seed ${seed}`, async () => {
+      const [once, again] = [await runSeed({ seed, operations: 20 }), await runSeed({ seed, operations: 20, keepsLines: true })];
+      assert.equal(again.hash, once.hash);
+      assert.deepEqual([...again.cover], [...once.cover]);
+      assert.deepEqual([again.events, again.virtualMs, again.history.length], [once.events, once.virtualMs, once.history.length]);
+    });
+  }
+
+  test("and another seed another run", async () => {
+    const hashes = [(await runSeed({ seed: 3, operations: 20 })).hash, (await runSeed({ seed: 4, operations: 20 })).hash];
+    assert.notEqual(hashes[0], hashes[1]);
+  });
+});

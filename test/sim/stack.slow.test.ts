@@ -1,0 +1,25 @@
+/** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run stack` runs more. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { runMemorySeed } from "../stack/sim/memory.ts";
+import { runStackSeed } from "../stack/sim/run.ts";
+import { createTally } from "../stack/tally.ts";
+
+test("the real client, routes and replicas keep their promises under faults", async () => {
+  const tally = createTally();
+  for (let seed = 1; seed <= 8; seed++)
+    assert.equal((await runStackSeed(seed, tally.count)).violation, null, `npm run stack -- --seeds 1 --from ${seed} --trace`);
+  for (const what of ["history: ok", "burst: fail", "burst: info", "deletePrefix: ok", "lock: handover", "cache: checked", "fault: pause"])
+    assert.ok(tally.of(what) > 0, `no run had "${what}"`);
+});
+
+test("a seed of the whole stack is the same run each time", async () => {
+  const [first, second] = [await runStackSeed(2, () => {}), await runStackSeed(2, () => {})];
+  assert.equal(first.trace.hash(), second.trace.hash());
+});
+
+test("no collection in a server or client grows with finished work", async () => {
+  const tally = createTally();
+  assert.equal((await runMemorySeed(1, tally.count)).violation, null);
+  assert.equal(tally.of("memory: checked"), 1);
+});
