@@ -1,4 +1,5 @@
 /** The shared part of every command that talks to a cluster: addresses, token, timeouts, parsing of arguments. */
+
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { type Bytes, type Client, type ClientOptions, createClient, textOf } from "../client/client.ts";
@@ -8,6 +9,7 @@ import { whyUnreadable } from "../input/unreadable.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
+import { io } from "./io.ts";
 import { note } from "./output.ts";
 
 export const defaultApi = "http://127.0.0.1:7110";
@@ -49,7 +51,7 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     if (command.registeredArguments[0]?.name() === "key" && command.args[0] === "") throw new UsageError("a key has at least one byte");
     const shared = globalOptions(command);
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
-    for (const warning of unknownVariables(process.env)) note(`epoxy: ${warning}`);
+    for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
     const common = clientOptions(shared);
     const clients: Client[] = [];
     const make = (options: ClientOptions): Client => {
@@ -64,7 +66,7 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     const patience = shared.timeout === undefined ? {} : { timeoutMs: common.timeoutMs };
     try {
       const context = { client, endpoints: common.endpoints, at, isGiven, patience, options, json: options.json === true };
-      process.exitCode = (await act(context, command.args, command.opts())) ?? exit.done;
+      io().exitCode = (await act(context, command.args, command.opts())) ?? exit.done;
     } finally {
       await Promise.all(clients.map((each) => each.close()));
     }
@@ -116,7 +118,7 @@ export function globalOptions(command: Command): GlobalOptions {
 }
 
 export function clientOptions(options: GlobalOptions): { endpoints: readonly string[]; token: string | null; timeoutMs: number } {
-  const env = process.env as Environment;
+  const env = io().env as Environment;
   const given =
     options.api ??
     unwrapped(env.EPOXY_API ?? "")

@@ -1,19 +1,26 @@
 /** Prints tables for people, plain lines for pipes, and JSON for programs. */
+
 import { once } from "node:events";
 import { fromWire, textOf, toWire, type WireBytes } from "../client/bytes.ts";
+import { type Io, io, type Output } from "./io.ts";
 
 export type Row = readonly (string | number)[];
 
-let words = process.stdout as NodeJS.WriteStream;
+const withBinaryStdout = new WeakSet<Io>();
+
+function textStream(): Output {
+  return withBinaryStdout.has(io()) ? io().stderr : io().stdout;
+}
 
 /** Sends all text to standard error from now on, because standard output gets bytes that a program reads. */
 export function keepStdoutForBytes(): void {
-  words = process.stderr;
+  withBinaryStdout.add(io());
 }
 
 /** On a terminal, what others have written gives it no orders: control characters are escaped. A pipe gets the text as it is. */
 export function write(text: string): void {
-  words.write(words.isTTY ? harmless(text) : text);
+  const stream = textStream();
+  stream.write(stream.isTTY ? harmless(text) : text);
 }
 
 /** Escapes control characters, except those of plain text: tabs and line ends. */
@@ -30,7 +37,7 @@ export function line(text: string): void {
 }
 
 export function note(text: string): void {
-  process.stderr.write(`${harmless(text)}\n`);
+  io().stderr.write(`${harmless(text)}\n`);
 }
 
 export function json(value: unknown): void {
@@ -43,7 +50,7 @@ export function inJson(value: unknown): string {
 }
 
 /** A table: aligned and with a head on a terminal, and with one tab-separated line for each row in a pipe. */
-export function table(head: readonly string[], rows: readonly Row[], isTerminal = process.stdout.isTTY): string {
+export function table(head: readonly string[], rows: readonly Row[], isTerminal = io().stdout.isTTY): string {
   const cells = rows.map((row) => row.map((cell) => (isTerminal ? harmless(String(cell)) : String(cell))));
   if (!isTerminal) return cells.map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t")).join("\n");
   const widths = head.map((title, column) => Math.max(title.length, ...cells.map((row) => row[column]?.length ?? 0)));
@@ -64,7 +71,7 @@ export function show(value: WireBytes | null): string {
 const charsOnTerminal = 120;
 
 /** The same in one line. Control characters are escaped, so that a stored value cannot start a new line. Long text is cut on a terminal. */
-export function showShort(value: WireBytes | null, isTerminal = process.stdout.isTTY): string {
+export function showShort(value: WireBytes | null, isTerminal = io().stdout.isTTY): string {
   const text = show(value);
   const cut = isTerminal && text.length > charsOnTerminal ? `${text.slice(0, charsOnTerminal)}… (${text.length} characters)` : text;
   return cut.replace(/\p{Cc}/gu, escaped);
@@ -91,13 +98,14 @@ export function absence(key: string | Uint8Array): string {
 
 /** Waits until standard output has room again, so that output for a slow reader does not fill the memory. */
 export async function room(): Promise<void> {
-  if (words.writableNeedDrain) await once(words, "drain");
+  const stream = textStream();
+  if (stream.writableNeedDrain) await once(stream, "drain");
 }
 
 export async function readInput(file: string): Promise<Buffer> {
   const { readFile } = await import("node:fs/promises");
   if (file !== "-") return readFile(file);
   const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
+  for await (const chunk of io().stdin) chunks.push(chunk as Buffer);
   return Buffer.concat(chunks);
 }

@@ -1,4 +1,5 @@
 /** Puts the commands of `epoxy` together. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, type Option } from "commander";
@@ -10,6 +11,7 @@ import { registerDataCommands } from "./commands/data-commands.ts";
 import { registerLabCommands } from "./commands/lab-commands.ts";
 import { registerLeaseCommands } from "./commands/lease-commands.ts";
 import { registerProcessCommands } from "./commands/process-commands.ts";
+import { io } from "./io.ts";
 import { packageRoot } from "./package-root.ts";
 
 /** The names of commands in other stores. By spelling alone, `set` would suggest `get`. */
@@ -25,6 +27,7 @@ export function buildProgram(): Command {
     // Options belong to the command before them: in `members add --api`, it is the new member's address.
     .enablePositionalOptions()
     .exitOverride()
+    .configureOutput({ writeOut: (text) => io().stdout.write(text), writeErr: (text) => io().stderr.write(text) })
     .addHelpText(
       "after",
       `

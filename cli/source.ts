@@ -1,4 +1,5 @@
 /** A FILE on the command line that is read twice, because nothing is written before all of it was checked. */
+
 import { createReadStream } from "node:fs";
 import { type FileHandle, mkdtemp, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,6 +7,7 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { whyUnreadable } from "../input/unreadable.ts";
 import { CommandError } from "./exit.ts";
+import { io } from "./io.ts";
 import { type Place, placeOf } from "./place.ts";
 
 /** `read` begins at the start of the file each time. */
@@ -43,5 +45,5 @@ async function copyOf(file: string, place: Exclude<Place, { kind: "file" }>): Pr
 
 function streamOf(place: Exclude<Place, { kind: "file" }>): Readable {
   if (place.kind === "stream") return createReadStream(place.path);
-  return place.fd === 0 ? process.stdin : createReadStream("", { fd: place.fd });
+  return place.fd === 0 ? io().stdin : createReadStream("", { fd: place.fd });
 }

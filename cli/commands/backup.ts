@@ -1,4 +1,5 @@
 /** `epoxy backup FILE`: writes a replica's snapshot to FILE. It succeeds only if every byte was checked. */
+
 import { createReadStream, createWriteStream, rmSync } from "node:fs";
 import { rename, rm } from "node:fs/promises";
 import type { Writable } from "node:stream";
@@ -11,6 +12,7 @@ import { whyUnreadable } from "../../input/unreadable.ts";
 import { type Backup, checkBackup, createReader } from "../../server/backup/read.ts";
 import { clientOptions, globalOptions } from "../context.ts";
 import { CommandError, exit } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, keepStdoutForBytes, line, note } from "../output.ts";
 import { type Place, placeOf } from "../place.ts";
 import { createWaitLine } from "../wait-line.ts";
@@ -19,6 +21,7 @@ import { createWaitLine } from "../wait-line.ts";
 const SILENCE_MS = 60_000;
 /** Of a new file: only its owner may read all keys and values. A file that is replaced keeps its mode. */
 const MODE_OF_NEW = 0o600;
+const STOP_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 type Chunks = AsyncIterable<Uint8Array>;
 /** The destination of a backup. */
@@ -38,7 +41,7 @@ export async function backup(file: string, _options: object, command: Command): 
   const name = file === "-" ? "standard output" : file;
   const target = place.kind === "file" ? fileTarget(place) : streamTarget(place);
   // If the reader of a pipe ends early, this process ends, and the backup is not complete. So the exit code is an error until the end.
-  process.exitCode = exit.error;
+  io().exitCode = exit.error;
   let last: unknown = null;
   for (const url of endpoints) {
     let coming: Download | null = null;
@@ -48,7 +51,7 @@ export async function backup(file: string, _options: object, command: Command): 
       const of = `${keys} keys, deleted ones included, of cluster ${head.cluster} (${head.clusterId}), from replica ${head.replica} in epoch ${head.epoch}`;
       if (options.json === true) json({ file, ...head, keys });
       else line(`${name}: ${of}${target.proviso}`);
-      process.exitCode = exit.done;
+      io().exitCode = exit.done;
       return;
     } catch (error) {
       last = error;
@@ -66,16 +69,15 @@ export async function backup(file: string, _options: object, command: Command): 
 /** Writes to a file beside the target, reads it back, and renames it. So only a complete backup replaces an older one. */
 function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>): Target {
   const part = `${path}.part`;
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-    process.once(signal, () => {
-      rmSync(part, { force: true });
-      process.kill(process.pid, signal);
-    });
-  }
+  const onSignal = (signal: NodeJS.Signals) => {
+    rmSync(part, { force: true });
+    process.kill(process.pid, signal);
+  };
   return {
     proviso: "",
     isClean: () => true,
     async keep(chunks, from) {
+      for (const signal of STOP_SIGNALS) process.once(signal, onSignal);
       try {
         await rm(part, { force: true });
         await pipeline(chunks, createWriteStream(part, { flush: true, mode: mode ?? MODE_OF_NEW }));
@@ -85,6 +87,8 @@ function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>): Target {
       } catch (error) {
         await rm(part, { force: true });
         throw error;
+      } finally {
+        for (const signal of STOP_SIGNALS) process.off(signal, onSignal);
       }
     },
   };
@@ -107,8 +111,8 @@ function streamTarget(place: Exclude<Place, { kind: "file" }>): Target {
         }
       }
       const isStdout = place.kind === "descriptor" && place.fd === 1;
-      await pipeline(checked, isStdout ? process.stdout : opened(place), { end: !isStdout });
-      if (isStdout) await new Promise((resolve) => process.stdout.write("", resolve));
+      await pipeline(checked, isStdout ? io().stdout : opened(place), { end: !isStdout });
+      if (isStdout) await new Promise((resolve) => io().stdout.write("", resolve));
       return reader.end();
     },
   };
@@ -143,7 +147,7 @@ async function download(url: string, token: string | null, { isTold, isClean }: 
       status,
     });
   }
-  const progress = isTold && process.stderr.isTTY ? createWaitLine(process.stderr) : null;
+  const progress = isTold && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
   async function* received() {
     let bytes = 0;
     try {

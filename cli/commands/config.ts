@@ -6,12 +6,13 @@ import { tlsFaults } from "../../server/settings/tls.ts";
 import { printableUrl } from "../../server/telemetry/log.ts";
 import { connectionSettings } from "../../server/temporal/connection.ts";
 import { exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
 
 /** @throws UsageError with every wrong setting */
 export function settingsOf(flags: Flags, role: "server" | "worker" = "server"): Settings {
   try {
-    return loadSettings({ flags, environment: process.env, role });
+    return loadSettings({ flags, environment: io().env, role });
   } catch (error) {
     if (error instanceof ConfigError) throw new UsageError(error.message);
     throw error;
@@ -48,5 +49,5 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
         Object.entries(shown).map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]),
       ),
     );
-  process.exitCode = exit.done;
+  io().exitCode = exit.done;
 }

@@ -2,6 +2,7 @@ import type { Client } from "../../client/client.ts";
 import { RequestError } from "../../client/errors.ts";
 import { keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { absence, json, line, note } from "../output.ts";
 import { conditions } from "./put.ts";
 
@@ -32,7 +33,7 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
     throw new UsageError("--prefix takes no condition and no idempotency key");
   if (prefix.length === 0) throw new UsageError("give the first characters of the keys to delete, at least one");
   const progress = (deleted: number) => {
-    if (process.stderr.isTTY) note(`${deleted} keys deleted`);
+    if (io().stderr.isTTY) note(`${deleted} keys deleted`);
   };
   const deleted = await client.deletePrefix(prefix, { progress }).catch((error: unknown) => {
     // A later page was rejected, so a rerun would fail too: this is a plain error, and not the exit code that asks for a retry.

@@ -16,6 +16,7 @@ import { variable } from "../../server/settings/sources.ts";
 import { type Context, withClient } from "../context.ts";
 import { exit, hintOf, tlsHintOf } from "../exit.ts";
 import { type Health, healthOfAll, hearsQuorum } from "../health.ts";
+import { io } from "../io.ts";
 import { json, line, table } from "../output.ts";
 
 /** `mend` says how to solve the problem. null: there is none. The JSON output has these names. */
@@ -26,7 +27,7 @@ const clockAheadSecondsMax = 2;
 const certificatePatienceMs = 3_000;
 
 export const doctor = withClient<Options>(async (context) => {
-  const env = (name: string) => variable(process.env, name) ?? undefined;
+  const env = (name: string) => variable(io().env, name) ?? undefined;
   const redis = context.options.redis ?? env("EPOXY_REDIS") ?? env("REDIS_URL");
   const temporal = context.options.temporal ?? env("EPOXY_TEMPORAL") ?? env("TEMPORAL_ADDRESS");
   const namespace = context.options.temporalNamespace ?? env("EPOXY_TEMPORAL_NAMESPACE") ?? null;

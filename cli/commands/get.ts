@@ -3,6 +3,7 @@ import { RequestError } from "../../client/errors.ts";
 import type { ReadMode } from "../../client/types.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
+import { io } from "../io.ts";
 import { absence, json, note, show, write } from "../output.ts";
 
 /**
@@ -10,7 +11,7 @@ import { absence, json, note, show, write } from "../output.ts";
  * bytes of the value.
  */
 function print(value: WireBytes): void {
-  if (!process.stdout.isTTY) process.stdout.write(fromWire(value));
+  if (!io().stdout.isTTY) io().stdout.write(fromWire(value));
   else write(show(value).replace(/\n?$/, "\n"));
 }
 

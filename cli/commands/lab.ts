@@ -10,6 +10,7 @@ import { defaults, type ProtocolName, protocolNames, type Setting } from "../../
 import { judgeRule, rules } from "../../lab/thrifty.ts";
 import { integer, numberOf } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
 
 type Options = Partial<
@@ -99,7 +100,7 @@ export function matrixOf(file: string | undefined): Matrix {
 export async function withUsage(act: () => Promise<void>): Promise<void> {
   try {
     await act();
-    process.exitCode = exit.done;
+    io().exitCode = exit.done;
   } catch (error) {
     if (error instanceof LabInputError) throw new UsageError(error.message);
     throw error;

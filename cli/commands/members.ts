@@ -2,6 +2,7 @@ import type { ChangeAnswer, ClusterAnswer, NewMember } from "../../client/types.
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
 import { type ExitCode, exit } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
 import { type Goal, waitFor } from "../wait-for-change.ts";
 import { createWaitLine } from "../wait-line.ts";
@@ -119,7 +120,7 @@ async function finish(context: Context<Wait>, change: ChangeAnswer, goal: Goal, 
     if (!context.json) note("The change continues by itself; `epoxy members` shows its progress.");
     return exit.done;
   }
-  const progress = createWaitLine(process.stderr);
+  const progress = createWaitLine(io().stderr);
   const cluster = await waitFor(context.client, change.generation, goal, context.json ? () => undefined : progress.say).finally(
     progress.done,
   );

@@ -1,9 +1,11 @@
 /** `epoxy restore FILE --redis URL`: writes a backup into an empty Redis, with which a new cluster can start. */
+
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import { type RestoreOptions, restore as restoreInto, TOKEN_BASE_MAX } from "../../server/backup/restore.ts";
 import { variable } from "../../server/settings/sources.ts";
 import { integer } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line } from "../output.ts";
 import { openSource } from "../source.ts";
 import { createWaitLine } from "../wait-line.ts";
@@ -14,7 +16,7 @@ const BUMP_MAX = 2 ** 32;
 type Options = { readonly redis?: string; readonly json?: boolean; readonly bumpVersions?: string; readonly tokensAbove?: string };
 
 export async function restore(file: string, options: Options): Promise<void> {
-  const redis = options.redis || variable(process.env, "EPOXY_REDIS") || variable(process.env, "REDIS_URL");
+  const redis = options.redis || variable(io().env, "EPOXY_REDIS") || variable(io().env, "REDIS_URL");
   if (!redis) throw new UsageError("the Redis is missing: give --redis URL (or EPOXY_REDIS, or REDIS_URL) of an empty one");
   const raise = {
     bumpVersions: integer("--bump-versions", options.bumpVersions ?? "0", { min: 0, max: BUMP_MAX }),
@@ -28,15 +30,15 @@ type Given = { readonly file: string; readonly redis: string; readonly raise: Re
 
 async function restoreFrom(source: Source, { file, redis, raise, isJson }: Given): Promise<void> {
   const { head, keys: expected } = await checkBackup(source);
-  const progress = createWaitLine(process.stderr);
+  const progress = createWaitLine(io().stderr);
   let told = 0;
   const onProgress = (written: number): void => {
-    if (isJson || !process.stderr.isTTY || written - told < 1_000) return;
+    if (isJson || !io().stderr.isTTY || written - told < 1_000) return;
     told = written;
     progress.say(`${written} of ${expected} keys`);
   };
   const keys = await restoreInto(source, redis, onProgress, raise).finally(progress.done);
-  process.exitCode = exit.done;
+  io().exitCode = exit.done;
   if (isJson) return json({ file, ...head, keys });
   line(
     `${keys} keys, deleted ones included, as replica ${head.replica} of cluster ${head.cluster} had them at ${head.takenAt}; the digest fits.`,

@@ -1,6 +1,7 @@
 import type { ProgressEvent, WatchEvent } from "../../client/types.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { inBase64, json, line, note, room, showShort } from "../output.ts";
 
 type Options = {
@@ -14,10 +15,9 @@ type Options = {
 export const watch = withClient<Options>(async ({ client, options, json: asJson }, [prefix]) => {
   if (prefix !== undefined && options.key !== undefined) throw new UsageError("give either a prefix or --key KEY");
   const stop = new AbortController();
-  process.once("SIGINT", () => stop.abort());
-  process.once("SIGTERM", () => stop.abort());
+  const abort = () => stop.abort();
   const which = options.key ?? (prefix === undefined ? undefined : `${prefix}…`);
-  if (process.stdout.isTTY && !asJson)
+  if (io().stdout.isTTY && !asJson)
     note(
       `changes${which === undefined ? "" : ` of ${which}`} ${options.after === undefined ? "from now on" : "after that position"}; Ctrl-C ends it`,
     );
@@ -29,6 +29,12 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     progress: options.progress === true,
   };
   const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, signal: stop.signal });
+  process.once("SIGINT", abort).once("SIGTERM", abort);
+  await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
+  return exit.done;
+});
+
+async function print(events: AsyncIterable<WatchEvent | ProgressEvent>, options: Options, asJson: boolean): Promise<void> {
   for await (const event of events) {
     if (asJson) json(event);
     else if (event.event === "progress") line(`progress\t${event.data.ageMs} ms old`);
@@ -48,5 +54,4 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     }
     await room();
   }
-  return exit.done;
-});
+}

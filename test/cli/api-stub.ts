@@ -1,8 +1,12 @@
-/** A small HTTP server that answers what a test tells it to, and the CLI as a child process beside it. */
+/** A small HTTP server that answers what a test tells it to, and two ways to run the CLI against it. */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import { PassThrough, Readable } from "node:stream";
+import { text as readText } from "node:stream/consumers";
+import { type Io, withIo } from "../../cli/io.ts";
 import { launcher } from "../../cli/package-root.ts";
 
 export type Seen = { readonly method: string; readonly url: string; readonly headers: IncomingMessage["headers"]; readonly body: string };
@@ -41,11 +45,27 @@ export async function freeUrl(): Promise<string> {
 
 export type Ran = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
 
-export async function runCli(
-  args: readonly string[],
-  options: { readonly input?: string; readonly env?: Record<string, string> } = {},
-): Promise<Ran> {
-  const child = spawn(process.execPath, [launcher, ...args], { env: { ...process.env, EPOXY_API: "", EPOXY_TOKEN: "", ...options.env } });
+type RunOptions = { readonly input?: string; readonly env?: Record<string, string> };
+
+const environmentOf = ({ env }: RunOptions) => ({ ...process.env, EPOXY_API: "", EPOXY_TOKEN: "", ...env });
+
+/** Runs a command line in this process, with streams and an environment of its own. */
+export async function runCli(args: readonly string[], options: RunOptions = {}): Promise<Ran> {
+  // Loaded here, because the client's tests use only the stub.
+  const { run } = await import("../../cli/run.ts");
+  const [out, err] = [new PassThrough(), new PassThrough()];
+  const printed = Promise.all([readText(out), readText(err)]);
+  const given: Io = { stdin: Readable.from([Buffer.from(options.input ?? "")]), stdout: out, stderr: err, env: environmentOf(options) };
+  await withIo(given, () => run(args));
+  out.end();
+  err.end();
+  const [stdout, stderr] = await printed;
+  return { code: Number(given.exitCode ?? 0), stdout, stderr };
+}
+
+/** Runs it as a child process: for signals, file descriptors, and variables that Node reads at its start. */
+export async function spawnCli(args: readonly string[], options: RunOptions = {}): Promise<Ran> {
+  const child = spawn(process.execPath, [launcher, ...args], { env: environmentOf(options) });
   let stdout = "";
   let stderr = "";
   child.stdout.on("data", (chunk) => (stdout += chunk));

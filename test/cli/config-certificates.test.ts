@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createAuthority, issue } from "../../cli/dev/certificates.ts";
 import { configFolder, intermediateCa, loopback } from "../support/certificates.ts";
-import { runCli } from "./api-stub.ts";
+import { runCli, spawnCli } from "./api-stub.ts";
 
 const issuing = intermediateCa(createAuthority("root"), "issuing");
 const { cert, key } = issue(issuing, loopback);
@@ -22,7 +22,7 @@ test("a server with a file that OpenSSL cannot load exits without a stack trace"
     { apiTlsCert: "api.pem", apiTlsKey: "api.key" },
     { "api.pem": cert.trim() + issuing.cert, "api.key": key },
   );
-  const { code, stderr } = await runCli(["server", "--config", config, "--redis", "redis://127.0.0.1:1"]);
+  const { code, stderr } = await spawnCli(["server", "--config", config, "--redis", "redis://127.0.0.1:1"]);
   assert.equal(code, 2);
   assert.match(stderr, /api-tls-cert .*api\.pem: line \d+ joins two PEM blocks/);
   assert.doesNotMatch(stderr, /^\s+at /m);

@@ -7,7 +7,7 @@ import { type Command, CommanderError } from "commander";
 import { buildProgram } from "../../cli/program.ts";
 import { blocksOf, commandsOf, repository, spansOf, textOf } from "../support/doc-blocks.ts";
 
-const docs = readdirSync(`${repository}/docs`)
+const docs = readdirSync(`${repository}/docs`, { recursive: true, encoding: "utf8" })
   .filter((name) => name.endsWith(".md"))
   .map((name) => `docs/${name}`);
 /** Of the command line alone; the others also tell of the flags of scripts. */

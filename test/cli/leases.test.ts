@@ -1,38 +1,10 @@
-/** `epoxy lock` and `epoxy lease` at the servers of three real replicas. */
+/** `epoxy lease` at the servers of three real replicas. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { test } from "node:test";
-import { launcher } from "../../cli/package-root.ts";
-import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
 const env = { EPOXY_TOKEN: adminToken };
-
-test("a lock is held while its command runs, which gives the exit code", async (t) => {
-  const { cluster, places } = await servedCluster(t);
-  const at = (site: number) => ["--api", places[site - 1]?.apiUrl as string];
-  const command = [process.execPath, "-e", "console.log('token', process.env.EPOXY_LOCK_TOKEN); process.exit(7)"];
-  const first = await runCli([...at(1), "lock", "report", "--ttl", "5", "--", ...command], { env });
-  assert.deepEqual([first.code, first.stdout], [7, "token 1\n"], first.stderr);
-  assert.equal(await cluster.read(2, "report"), null);
-
-  const wait = [process.execPath, "-e", "process.on('SIGTERM', () => process.exit(9)); setInterval(() => {}, 1000); console.log('runs')"];
-  const child = spawn(process.execPath, [launcher, ...at(1), "lock", "report", "--", ...wait], { env: { ...process.env, ...env } });
-  t.after(() => child.kill("SIGTERM"));
-  await once(child.stdout, "data");
-  const refused = await runCli([...at(2), "lock", "report", "--wait", "0", "--", "true"], { env });
-  assert.equal(refused.code, 3, refused.stderr);
-  assert.match(refused.stderr, /another caller holds "report"/);
-  child.kill("SIGTERM");
-  assert.deepEqual(await once(child, "exit"), [9, null]);
-  assert.equal(await cluster.read(2, "report"), null);
-  const missing = await runCli([...at(3), "lock", "report", "--", "no-such-program"], { env });
-  assert.equal(missing.code, 1);
-  assert.match(missing.stderr, /cannot run no-such-program: command not found/);
-  await until("the lock is free", async () => (await cluster.read(1, "report")) === null);
-});
 
 test("a lease is granted, given a key, renewed, listed and revoked", async (t) => {
   const { places } = await servedCluster(t);

@@ -11,7 +11,7 @@ import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.
 import type { Key } from "../../protocol/types.ts";
 import { backupLines, FORMAT } from "../../server/backup/write.ts";
 import { startRedis } from "../support/redis.ts";
-import { runCli, type Stub, startStub } from "./api-stub.ts";
+import { runCli, type Stub, spawnCli, startStub } from "./api-stub.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "epoxy-passages-"));
 const at = (name: string) => join(folder, name);
@@ -42,7 +42,7 @@ test("- is standard output, and the words go to standard error", async () => {
 test("a link to standard output stays one", { skip: process.platform === "linux" ? false : "there is no /proc here" }, async () => {
   // As /dev/stdout is one. Never that itself: what would go wrong here would replace it.
   symlinkSync("/proc/self/fd/1", at("out"));
-  assert.equal((await backup(at("out"))).stdout, whole);
+  assert.equal((await spawnCli(["backup", at("out"), "--api", stub.url])).stdout, whole);
   assert.ok(lstatSync(at("out")).isSymbolicLink());
 });
 

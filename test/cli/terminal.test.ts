@@ -1,20 +1,14 @@
 /** What people see: help with examples, suggestions, tables and progress on a terminal; and what a pipe gets instead. */
 import assert from "node:assert/strict";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { describe, test } from "node:test";
 import type { Command } from "commander";
 import { harmless, inJson, quote, showShort, table } from "../../cli/output.ts";
 import { launcher } from "../../cli/package-root.ts";
 import { buildProgram } from "../../cli/program.ts";
 import { createWaitLine } from "../../cli/wait-line.ts";
-import { freeUrl, runCli, startStub } from "./api-stub.ts";
-
-/** Of util-linux: runs a command in a terminal of its own. */
-const terminal = "script";
+import { runCli, startStub } from "./api-stub.ts";
 
 /** Those that do something, with the words that call them. */
 function leaves(command: Command, words: readonly string[]): { words: readonly string[]; command: Command }[] {
@@ -120,24 +114,6 @@ test("who has nothing to say yet leaves the line to others", (t) => {
   line.done();
 });
 
-test("a real terminal gets the table, and a line end behind a value; a pipe the plain lines", {
-  skip: hasScript() ? false : "there is no `script` to make a terminal",
-}, async (t) => {
-  const entry = { key: "k", value: "\x1b[31mv", version: 2 };
-  const stub = await startStub(() => ({ status: 200, body: { ...entry, entries: [entry], cursor: null } }));
-  t.after(() => stub.close());
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-terminal-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const run = join(folder, "run.sh");
-  writeFileSync(run, ["get k", "list"].map((words) => `"${process.execPath}" "${launcher}" --api ${stub.url} ${words}\n`).join(""));
-  const child = spawn(terminal, ["-qec", `sh ${run}`, "/dev/null"], { stdio: ["ignore", "pipe", "ignore"] });
-  let text = "";
-  for await (const chunk of child.stdout) text += chunk;
-  assert.match(text.replaceAll("\r", ""), /^\\x1b\[31mv\nKEY {2}VERSION {2}VALUE\nk {4}2 {8}\\x1b\[31mv\n$/);
-  assert.equal((await runCli(["--api", stub.url, "list"])).stdout, "k\t2\t\\x1b[31mv\n");
-  assert.equal((await runCli(["--api", stub.url, "get", "k"])).stdout, "\x1b[31mv");
-});
-
 test("a reader that goes away early hides no unmet condition", async (t) => {
   const unmet = { ok: false, error: "expectedValueDoesNotMatch", current: "x", version: 5 };
   const stub = await startStub(() => ({ status: 200, body: { instance: "1.7", path: "fast", results: [unmet] } }));
@@ -147,40 +123,3 @@ test("a reader that goes away early hides no unmet condition", async (t) => {
   child.stdout.destroy();
   assert.deepEqual(await once(child, "exit"), [3, null]);
 });
-
-const shortBench = ["bench", "throughput", "--callers", "1", "--warm-up", "0", "--seconds", "0.1"];
-
-test("a benchmark asks the servers that --api names, wherever it stands, with the token", async (t) => {
-  const written = { instance: "1.1", path: "fast", results: [{ ok: true, version: 1 }] };
-  const stub = await startStub(({ method }) => ({ status: 200, body: method === "GET" ? { replicas: [] } : written }));
-  t.after(() => stub.close());
-  const api = ["--api", stub.url.replace("http://", "")];
-  for (const args of [
-    [...api, ...shortBench],
-    [...shortBench, ...api, ...api],
-  ]) {
-    stub.seen.length = 0;
-    const { code, stderr } = await runCli(args, { env: { EPOXY_TOKEN: "secret" } });
-    assert.equal(code, 0, stderr);
-    assert.ok(stub.seen.length > 0 && stub.seen.every(({ headers }) => headers.authorization === "Bearer secret"));
-  }
-});
-
-test("a benchmark of a cluster that does not answer", async () => {
-  const { code, stderr } = await runCli([...shortBench, "--api", await freeUrl()]);
-  assert.equal(code, 4, stderr);
-  assert.match(stderr, /cannot reach http/);
-  assert.equal((await runCli([...shortBench, "--api", "https://127.0.0.1"])).code, 2);
-});
-
-test("a benchmark whose cluster cannot be as it was told", async () => {
-  const { code, stderr } = await runCli(["bench", "wan", "--regions", "CA,XX"]);
-  assert.equal(code, 2, stderr);
-  assert.match(stderr, /there is no region XX; there are CA, VA/);
-});
-
-function hasScript(): boolean {
-  return (
-    spawnSync("script", ["--version"], { stdio: "ignore" }).status === 0 && execFileSync("uname", { encoding: "utf8" }).trim() === "Linux"
-  );
-}

@@ -7,7 +7,7 @@ import { after, describe, test } from "node:test";
 import { writeCertificates } from "../../cli/dev/certificates.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { createClient } from "../../client/client.ts";
-import { runCli } from "../cli/api-stub.ts";
+import { spawnCli } from "../cli/api-stub.ts";
 import { type Answer, bodyOf, eventually, NoAnswer, patienceMs } from "../support/api.ts";
 import { freeBase, isRunning, startCluster, type TestCluster } from "../support/cluster.ts";
 
@@ -76,7 +76,7 @@ describe("three datacenters", () => {
   test("a write at one datacenter is read at another, and a new certificate needs no restart", async (t) => {
     const { ca = "", datacenters } = running().view;
     const [first, , last] = datacenters.map(({ api }) => api) as [string, string, string];
-    const epoxy = (...args: string[]) => runCli(args, { env: { NODE_EXTRA_CA_CERTS: ca } });
+    const epoxy = (...args: string[]) => spawnCli(args, { env: { NODE_EXTRA_CA_CERTS: ca } });
     assert.equal((await epoxy("put", "greeting", "hello", "--api", first)).code, 0);
     assert.equal((await epoxy("get", "greeting", "--api", last)).stdout, "hello");
     const doctor = await epoxy("doctor", "--api", first);

@@ -1,4 +1,5 @@
 /** What `epoxy lock` promises about the processes of its command, with real processes and three replicas in memory. */
+
 import assert from "node:assert/strict";
 import { type StdioOptions, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -12,6 +13,7 @@ import { createClient } from "../../client/client.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { spawnCli } from "./api-stub.ts";
 
 const patienceMs = 120_000;
 const hasScript = spawnSync("script", ["--version"], { encoding: "utf8" }).stdout?.includes("util-linux") === true;
@@ -165,4 +167,29 @@ test("ps gives the parent, the group and the variables of a process, for systems
     [found?.parent, found?.group, found?.hasVariable("MARKED"), found?.hasVariable("MARK")],
     [process.pid, child.pid, true, false],
   );
+});
+
+test("a lock is held while its command runs, which gives the exit code", async (t) => {
+  const env = { EPOXY_TOKEN: adminToken };
+  const { cluster, places } = await servedCluster(t);
+  const at = (site: number) => ["--api", places[site - 1]?.apiUrl as string];
+  const command = [process.execPath, "-e", "console.log('token', process.env.EPOXY_LOCK_TOKEN); process.exit(7)"];
+  const first = await spawnCli([...at(1), "lock", "report", "--ttl", "5", "--", ...command], { env });
+  assert.deepEqual([first.code, first.stdout], [7, "token 1\n"], first.stderr);
+  assert.equal(await cluster.read(2, "report"), null);
+
+  const wait = [process.execPath, "-e", "process.on('SIGTERM', () => process.exit(9)); setInterval(() => {}, 1000); console.log('runs')"];
+  const child = spawn(process.execPath, [launcher, ...at(1), "lock", "report", "--", ...wait], { env: { ...process.env, ...env } });
+  t.after(() => child.kill("SIGTERM"));
+  await once(child.stdout, "data");
+  const refused = await spawnCli([...at(2), "lock", "report", "--wait", "0", "--", "true"], { env });
+  assert.equal(refused.code, 3, refused.stderr);
+  assert.match(refused.stderr, /another caller holds "report"/);
+  child.kill("SIGTERM");
+  assert.deepEqual(await once(child, "exit"), [9, null]);
+  assert.equal(await cluster.read(2, "report"), null);
+  const missing = await spawnCli([...at(3), "lock", "report", "--", "no-such-program"], { env });
+  assert.equal(missing.code, 1);
+  assert.match(missing.stderr, /cannot run no-such-program: command not found/);
+  await until("the lock is free", async () => (await cluster.read(1, "report")) === null);
 });

@@ -1,0 +1,26 @@
+/** The standard streams, environment and exit code of a command. They are the process's own, unless the caller supplies others. */
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Readable, Writable } from "node:stream";
+
+export type Output = Writable & { readonly isTTY?: boolean; readonly columns?: number };
+export type Io = {
+  readonly stdin: Readable;
+  readonly stdout: Output;
+  readonly stderr: Output;
+  readonly env: NodeJS.ProcessEnv;
+  exitCode?: number | string | null | undefined;
+};
+
+const supplied = new AsyncLocalStorage<Io>();
+
+export function io(): Io {
+  return supplied.getStore() ?? process;
+}
+
+/**
+ * Runs `work` with its own `Io`, so that several commands can run concurrently in one process. Commands that handle signals or start child
+ * processes (`lock`, `dev`, `server`, `worker`) still need a process of their own.
+ */
+export function withIo<Result>(given: Io, work: () => Result): Result {
+  return supplied.run(given, work);
+}
