@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 
 /** The heading of these options in a help text, below the command's own options. */
-export const SHARED = "Which datacenter, and how it is asked:";
+export const SHARED = "Connection and output:";
 
 /** Collects an option that may be given more than once. */
 export function collect(value: string, before: readonly string[] | undefined): readonly string[] {
@@ -9,13 +9,14 @@ export function collect(value: string, before: readonly string[] | undefined): r
 }
 
 /** Adds the options of every command that talks to a cluster. Users may write them before or after the command's name. */
-export function withClientOptions(command: Command, options: { readonly api: boolean } = { api: true }): Command {
+export function withClientOptions(command: Command): Command {
   const add = (flags: string, text: string) => {
     const option = new Option(flags, text).helpGroup(SHARED);
     command.addOption(option);
     return option;
   };
-  if (options.api) add("--api <url>", "a datacenter's client API, may be repeated (or EPOXY_API, separated by commas)").argParser(collect);
+  add("--api <url>", "a datacenter's client API, may be repeated (or EPOXY_API, separated by commas)").argParser(collect);
+  add("--endpoints <urls>", "as in etcdctl: the same as --api, separated by commas").argParser(collect).hideHelp();
   add("--token-file <file>", "file with the API token (or EPOXY_TOKEN)");
   add("--timeout <seconds>", "how long to wait for an answer, retries included (default 10)");
   add("--json", "print JSON: what the API answered");

@@ -48,7 +48,8 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
   return async (...all: unknown[]): Promise<void> => {
     const command = all.at(-1) as Command;
     refuseGarbled(command.args);
-    if (command.registeredArguments[0]?.name() === "key" && command.args[0] === "") throw new UsageError("a key has at least one byte");
+    const takesKey = command.registeredArguments[0]?.name() === "key" && command.opts()["prefix"] !== true;
+    if (takesKey && command.args[0] === "") throw new UsageError("a key has at least one byte");
     const shared = globalOptions(command);
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
     for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
@@ -101,13 +102,14 @@ export function refuseGarbled(args: readonly string[]): void {
   );
 }
 
-/** The shared options. Those nearest to the command count. An `--api` that is not a list is another option, of `members add`. */
+/** The shared options. Those nearest to the command count. */
 export function globalOptions(command: Command): GlobalOptions {
   let found: GlobalOptions = {};
   for (let each: Command | null = command; each !== null; each = each.parent) {
-    const { api, json, tokenFile, timeout } = each.opts() as GlobalOptions;
+    const { json, tokenFile, timeout } = each.opts() as GlobalOptions;
+    const api = endpointsOf(each);
     found = {
-      ...(Array.isArray(api) ? { api } : {}),
+      ...(api.length > 0 ? { api } : {}),
       ...(json === undefined ? {} : { json }),
       ...(tokenFile === undefined ? {} : { tokenFile }),
       ...(timeout === undefined ? {} : { timeout }),
@@ -115,6 +117,13 @@ export function globalOptions(command: Command): GlobalOptions {
     };
   }
   return found;
+}
+
+function endpointsOf(command: Command): readonly string[] {
+  const { api = [], endpoints = [], apiUrl } = command.opts<{ api?: string[]; endpoints?: string[]; apiUrl?: string }>();
+  // In `members add` and `members replace`, `--api` without `--api-url` is the address of the new datacenter.
+  const isNewMember = apiUrl === undefined && command.options.some(({ long }) => long === "--api-url");
+  return [...(isNewMember ? [] : api), ...endpoints.flatMap((list) => list.split(","))];
 }
 
 export function clientOptions(options: GlobalOptions): { endpoints: readonly string[]; token: string | null; timeoutMs: number } {

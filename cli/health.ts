@@ -12,7 +12,7 @@ export type Health = {
   readonly name: string;
   /** The status that the replica reports, or the one in the list of members if it cannot be reached. */
   readonly status: string;
-  /** Whether it is a voter by the list of members, whatever status it reports. */
+  /** Whether it is a voter of the newest epoch, whatever status it reports. A member that is leaving may still be one. */
   readonly votes: boolean;
   readonly apiUrl: string;
   readonly reachable: boolean;
@@ -23,6 +23,10 @@ export type Health = {
   readonly ready: boolean;
   /** Why it is not ready, in words. */
   readonly problems: readonly string[];
+  /** The problems that it reports through its peer port. null: it did not respond there. */
+  readonly ownProblems: readonly string[] | null;
+  /** Another datacenter or another cluster responds at its API address. */
+  readonly foreign: boolean;
   readonly epoch: number | null;
   readonly roundTripMs: number | null;
   /** How far its clock is ahead of this machine's. Exact only to a second, like the header Date. */
@@ -48,6 +52,8 @@ type OwnView = Progress & {
   readonly processes?: readonly { readonly format: number }[];
   readonly status?: string;
   readonly epoch?: number;
+  readonly problems?: readonly string[];
+  readonly voters?: readonly number[];
   readonly peers?: readonly { readonly id: number; readonly reachable: boolean }[];
 };
 type Told = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
@@ -83,9 +89,14 @@ export async function healthOfAll({
     toldBy(client),
     Promise.all(cluster.replicas.map(({ apiUrl }) => reach(at(apiUrl), isGiven(apiUrl)))),
   ]);
-  const members = cluster.replicas.map((member, i) =>
-    healthOf(member, cluster.clusterId, { reached: reached[i] as Reached | RequestError, told: told.find(({ id }) => id === member.id) }),
-  );
+  const voters = told.find(({ id }) => id === cluster.replica.id)?.own?.voters;
+  const members = cluster.replicas.map((member, i) => {
+    const seen = { reached: reached[i] as Reached | RequestError, told: told.find(({ id }) => id === member.id) };
+    const health = healthOf(member, cluster.clusterId, seen);
+    // Older servers do not list the voters. A leaving member then counts as one unless it says otherwise.
+    const stillVotes = () => voters?.includes(member.id) ?? (health.status === "active" || health.status === "leaving");
+    return member.status === "leaving" ? { ...health, votes: stillVotes() } : health;
+  });
   return { cluster, members };
 }
 
@@ -106,6 +117,7 @@ function healthOf(
     build,
     knowsFormat: Math.min(...(processes ?? [{ format: 1 }]).map(({ format }) => format)),
     hears,
+    ownProblems: told?.own == null ? null : (told.own.problems ?? []),
     untold: told?.error ?? null,
     ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
     stalls: stallsOf(told?.own ?? {}),
@@ -115,6 +127,7 @@ function healthOf(
       ...common,
       status,
       reachable: false,
+      foreign: false,
       refuses: reached.status === 401 || reached.status === 403,
       tlsHint: tlsHintOf(reached),
       ready: false,
@@ -129,6 +142,7 @@ function healthOf(
     ...common,
     status: readiness.status ?? status,
     reachable: true,
+    foreign: mistaken !== null,
     refuses: false,
     tlsHint: null,
     ready: mistaken === null && readiness.ready,

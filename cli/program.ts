@@ -2,8 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Command, type Option } from "commander";
-import { nearestName } from "../input/nearest-name.ts";
+import { Command, Help } from "commander";
 import { SHARED, withClientOptions } from "./client-options.ts";
 import { registerBenchCommands } from "./commands/bench-commands.ts";
 import { registerClusterCommands } from "./commands/cluster-commands.ts";
@@ -11,8 +10,11 @@ import { registerDataCommands } from "./commands/data-commands.ts";
 import { registerLabCommands } from "./commands/lab-commands.ts";
 import { registerLeaseCommands } from "./commands/lease-commands.ts";
 import { registerProcessCommands } from "./commands/process-commands.ts";
+import { hintForUsage } from "./habits.ts";
 import { io } from "./io.ts";
+import { line } from "./output.ts";
 import { packageRoot } from "./package-root.ts";
+import { refuseUnknownCommand } from "./unknown-command.ts";
 
 /** The names of commands in other stores. By spelling alone, `set` would suggest `get`. */
 const otherWords = new Map(
@@ -24,9 +26,10 @@ export function buildProgram(): Command {
   const program = withClientOptions(new Command("epoxy"))
     .description("Geo-distributed, strongly consistent key-value store on EPaxos*")
     .version(readVersion(), "-V, --version", "print epoxy's version")
-    // Options belong to the command before them: in `members add --api`, it is the new member's address.
+    // Options belong to the command before them: `cas --version` is not the program's `--version`.
     .enablePositionalOptions()
     .exitOverride()
+    .configureHelp({ groupItems: sharedOptionsLast })
     .configureOutput({ writeOut: (text) => io().stdout.write(text), writeErr: (text) => io().stderr.write(text) })
     .addHelpText(
       "after",
@@ -44,23 +47,30 @@ Exit codes: 0 done, 1 error, 2 usage, 3 condition not met or key absent, 4 unrea
   registerLeaseCommands(program);
   registerClusterCommands(program.commandsGroup("The cluster:"));
   registerProcessCommands(program.commandsGroup("Processes:"));
-  registerLabCommands(program.commandsGroup("What to expect:"));
+  registerLabCommands(program.commandsGroup("Latency and benchmarks:"));
   registerBenchCommands(program);
-  program.on("command:*", ([given = ""]: string[]) => {
-    const near = otherWords.get(given) ?? nearestName(given, [...program.commands.map((each) => each.name()), "help"]);
-    program.error(`error: unknown command '${given}'${near === null ? "" : `\n(Did you mean ${near}?)`}`);
-  });
+  program
+    .command("version", { hidden: true })
+    .description("print epoxy's version, as --version does")
+    .addHelpText("after", "\nExample:\n  epoxy version")
+    .action(() => line(readVersion()));
+  program.on("command:*", ([given = ""]: string[]) => refuseUnknownCommand(program, given, otherWords.get(given)));
   finish(program, "epoxy");
   return program;
 }
 
-/** Makes errors name the matching help, and puts a command's own options above the shared ones. */
+/** Makes errors name the matching help, and the equivalent of an etcdctl or consul option. */
 function finish(command: Command, path: string): void {
   command.showHelpAfterError(`(${path} --help explains)`);
-  const isShared = ({ helpGroupHeading }: Option) => Number(helpGroupHeading === SHARED);
-  (command.options as Option[]).sort((a, b) => isShared(a) - isShared(b));
+  command.configureOutput({ outputError: (text, write) => write(`${text}${hintForUsage(path, text)}`) });
   for (const each of command.commands) finish(each, `${path} ${each.name()}`);
 }
+
+/** Puts a command's own options above the shared ones in its help. */
+const sharedOptionsLast: Help["groupItems"] = (all, visible, groupOf) => {
+  const groups = [...new Help().groupItems(all, visible, groupOf)];
+  return new Map([...groups.filter(([heading]) => heading !== SHARED), ...groups.filter(([heading]) => heading === SHARED)]);
+};
 
 function readVersion(): string {
   return (JSON.parse(readFileSync(join(packageRoot, "package.json"), "utf8")) as { version: string }).version;

@@ -1,7 +1,9 @@
 /** Runs one command line, and turns its error into a message and an exit code. */
+
 import { CommanderError } from "commander";
 import { RequestError } from "../client/errors.ts";
 import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
+import { translateHabit } from "./habits.ts";
 import { io } from "./io.ts";
 import { json, note } from "./output.ts";
 import { buildProgram } from "./program.ts";
@@ -14,7 +16,7 @@ export async function run(args: readonly string[]): Promise<void> {
     wantsJson = command.optsWithGlobals<{ json?: boolean }>().json === true;
   });
   try {
-    await program.parseAsync(args, { from: "user" });
+    await program.parseAsync(translateHabit(program, args), { from: "user" });
   } catch (error) {
     report(error, program.args[0], wantsJson);
   }

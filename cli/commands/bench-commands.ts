@@ -3,13 +3,8 @@ import type { Command } from "commander";
 import { collect } from "../client-options.ts";
 
 const kinds = [
-  ["throughput", "proposals of new keys, as many as possible", "1,16,64", "epoxy bench throughput --callers 8,32,128 --svg throughput.svg"],
-  [
-    "conflict",
-    "a share of the proposals goes to one hot key, or the keys follow Zipf's law",
-    "16",
-    "epoxy bench conflict --hot 0,2,25,100",
-  ],
+  ["throughput", "writes of new keys, as many as possible", "1,16,64", "epoxy bench throughput --callers 8,32,128 --svg throughput.svg"],
+  ["conflict", "a share of the writes goes to one hot key, or the keys follow Zipf's law", "16", "epoxy bench conflict --hot 0,2,25,100"],
   ["read", "linearizable, optimistic and local reads", "16", "epoxy bench read --keys 10000"],
   ["wan", "the latency in each of several regions", "1,16", "epoxy bench wan --regions CA,VA,EU --hot 0,2,25"],
   [
@@ -29,7 +24,7 @@ export function registerBenchCommands(program: Command): void {
     const command = bench
       .command(kind)
       .description(description)
-      .option("--callers <n,…>", "callers at each datacenter, with one run for each number", callers)
+      .option("--callers <n,…>", "concurrent clients at each datacenter, with one run for each number", callers)
       .option(
         "--rate <n>",
         "an open loop: this many requests a second at each datacenter, at random times, even while earlier ones still wait",
@@ -45,7 +40,7 @@ export function registerBenchCommands(program: Command): void {
       .addHelpText("after", `\nExample:\n  ${example}`);
     if (kind === "conflict" || kind === "wan") {
       command
-        .option("--hot <percent,…>", "shares of the proposals that go to one key, with one run for each", "0,2,25,100")
+        .option("--hot <percent,…>", "shares of the writes that go to one key, with one run for each", "0,2,25,100")
         .option("--zipf <exponent>", "choose keys by Zipf's law instead, for example 0.9")
         .option("--reads <share>", "share of reads with --zipf, from 0 to 1", "0.5");
     }

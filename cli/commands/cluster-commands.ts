@@ -1,16 +1,22 @@
 /** The commands about the cluster: members, health, instances, backups. */
-import type { Command } from "commander";
+
+import { type Command, Option } from "commander";
 import { withClientOptions } from "../client-options.ts";
+import { refuseUnknownCommand } from "../unknown-command.ts";
 
 export function registerClusterCommands(program: Command): void {
   registerMembers(program);
   withClientOptions(program.command("status"))
-    .description("the health of every datacenter")
-    .addHelpText("after", "\nExamples:\n  epoxy status\n  epoxy --api http://10.4.0.1:7110 status --json")
+    .description("show the health of every datacenter, and whether writes work")
+    .option("--check", "for scripts: print only the summary; exit with 0 if healthy, 3 if degraded, 4 if writes have stopped")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy status\n  epoxy status --check && echo healthy\n  epoxy --api http://10.4.0.1:7110 status --json",
+    )
     .action(async (...all) => (await import("./status.ts")).status(...all));
   withClientOptions(program.command("instance <id>"))
-    .description("show one instance of the log at each replica. It is written R.SLOT, where R is a datacenter's id or name")
-    .option("--recover", "run a recovery of the instance first")
+    .description("show one log entry (an EPaxos instance) at each datacenter. It is written R.SLOT, where R is a datacenter's id or name")
+    .option("--recover", "run a recovery of the entry first")
     .addHelpText("after", "\nExamples:\n  epoxy instance 1.7\n  epoxy instance 1.7 --recover")
     .action(async (...all) => (await import("./instance.ts")).instance(...all));
   withClientOptions(program.command("doctor"))
@@ -57,26 +63,28 @@ function registerMembers(program: Command): void {
     .description("show and change the cluster's datacenters")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy members\n  epoxy members add tokyo --peer http://10.4.0.1:7111 --api http://10.4.0.1:7110 --wait",
+      "\nExamples:\n  epoxy members\n  epoxy members add tokyo --peer-url http://10.4.0.1:7111 --api-url http://10.4.0.1:7110 --wait",
     );
   const newMember = (command: Command) =>
-    withClientOptions(command, { api: false })
-      .requiredOption("--peer <url>", "the address for the other datacenters")
-      .requiredOption("--api <url>", "the address for its clients (`epoxy --api URL members …` chooses the datacenter to ask)")
+    withClientOptions(command)
+      .option("--peer-url <url>", "the new datacenter's address for the other datacenters (required)")
+      .option("--api-url <url>", "its address for clients (required; without this option, --api gives that address)")
+      .addOption(new Option("--peer <url>", "the older name of --peer-url").hideHelp())
       .option("--wait", untilDone);
   withClientOptions(members.command("list", { isDefault: true }))
     .description("show the members, and the change that is under way (also without `list`)")
     .addHelpText("after", "\nExample:\n  epoxy members")
-    // As the default command, it also gets mistyped subcommands. Commander's own error suggests the right one.
+    // As the default command, it also gets mistyped subcommands.
     .allowExcessArguments()
     .action(async (...all) => {
-      if ((all.at(-1) as Command).args.length > 0) (members as unknown as { unknownCommand(): never }).unknownCommand();
+      const [mistyped] = (all.at(-1) as Command).args;
+      if (mistyped !== undefined) refuseUnknownCommand(members, mistyped);
       await (await import("./members.ts")).list(...all);
     });
   newMember(members.command("add <name>"))
     .description("add a datacenter: it copies the data, then votes")
     .option("--learner", "it copies the data and receives all commits, but never votes")
-    .addHelpText("after", "\nExample:\n  epoxy members add tokyo --peer http://10.4.0.1:7111 --api http://10.4.0.1:7110 --wait")
+    .addHelpText("after", "\nExample:\n  epoxy members add tokyo --peer-url http://10.4.0.1:7111 --api-url http://10.4.0.1:7110 --wait")
     .action(async (...all) => (await import("./members.ts")).add(...all));
   withClientOptions(members.command("remove <datacenter>"))
     .description("remove a datacenter by its name or id, even if it is down")
@@ -85,7 +93,10 @@ function registerMembers(program: Command): void {
     .action(async (...all) => (await import("./members.ts")).remove(...all));
   newMember(members.command("replace <datacenter> <name>"))
     .description("add a datacenter, and then remove another one, given by its name or id")
-    .addHelpText("after", "\nExample:\n  epoxy members replace tokyo berlin --peer http://10.5.0.1:7111 --api http://10.5.0.1:7110 --wait")
+    .addHelpText(
+      "after",
+      "\nExample:\n  epoxy members replace tokyo berlin --peer-url http://10.5.0.1:7111 --api-url http://10.5.0.1:7110 --wait",
+    )
     .action(async (...all) => (await import("./members.ts")).replace(...all));
   withClientOptions(members.command("set <file>"))
     .description(

@@ -27,7 +27,9 @@ export function completion(shell: string, _options: object, command: Command): v
 
 function entryOf(command: Command, path: readonly string[]): Entry {
   const commands = command.commands.map((each) => entryOf(each, [...path, each.name()]));
-  const options = command.options.flatMap(({ long, description }) => (long == null ? [] : [{ name: long, text: description }]));
+  const options = command.options.flatMap(({ long, description, hidden }) =>
+    long == null || hidden ? [] : [{ name: long, text: description }],
+  );
   const takesDatacenter = command.registeredArguments[0]?.name() === "datacenter";
   return { path, text: command.description(), options, commands, takesDatacenter };
 }

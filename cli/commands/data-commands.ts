@@ -10,26 +10,53 @@ function withKey(command: Command): Command {
 /** The help of `--base64` for commands that take a prefix and show keys. */
 const keysInBase64 = "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
 
+/** Without `--prefix`, `get` needs a key and takes none of the options of a list. */
+function checkGet(get: Command): void {
+  const { prefix, keysOnly, countOnly, limit, read } = get.opts();
+  if (prefix === true) {
+    if (read === "optimistic") get.error("error: with --prefix, --read is linearizable or local");
+  } else if (get.args.length === 0) get.error("error: missing required argument 'key'", { code: "commander.missingArgument" });
+  else if ((keysOnly ?? countOnly ?? limit) !== undefined) get.error("error: --keys-only, --count-only and --limit need --prefix");
+}
+
 export function registerDataCommands(program: Command): void {
+  registerSingleKeyCommands(program);
+  registerManyKeyCommands(program);
+}
+
+function registerSingleKeyCommands(program: Command): void {
   withKey(program.command("put <key> <value>"))
     .description("write a value (- reads it from standard input)")
     .option("--if-absent", "write only if the key is absent")
     .option("--if-exists", "write only if the key exists")
     .option("--if-version <version>", "write only if the key has this version")
     .option("--lease <id>", "delete the key when this lease ends; exit code 3 if it has ended")
+    .addOption(
+      // A repetition would grant another lease, and so be another request under the same idempotency key.
+      new Option("--ttl <seconds>", "delete the key after this time, by granting a lease for it").conflicts(["lease", "idempotencyKey"]),
+    )
     .option("--idempotency-key <key>", "a repetition with the same idempotency key returns the first result")
-    .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put photo - < photo.jpg")
+    .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 60\n  epoxy put photo - < photo.jpg")
     .action(async (...all) => (await import("./put.ts")).put(...all));
-  withKey(program.command("get <key>"))
+  withKey(program.command("get [key]"))
+    .usage("[options] <key>")
     .description("print a key's value; exit code 3 if it is absent")
     .addOption(
       new Option("--read <mode>", "how fresh the value must be (default: linearizable)").choices(["linearizable", "local", "optimistic"]),
     )
+    .option("--prefix", "list every key that begins with <key>, as `epoxy list --read linearizable` does")
+    .option("--keys-only", "with --prefix: list only the keys")
+    .option("--count-only", "with --prefix: print only the number of keys")
+    .option("--limit <n>", "with --prefix: list at most this many keys")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
+      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
     )
-    .action(async (...all) => (await import("./get.ts")).get(...all));
+    .hook("preAction", checkGet)
+    .action(async (...all) => {
+      const { prefix } = (all.at(-1) as Command).opts();
+      await (prefix === true ? (await import("./list.ts")).getPrefix : (await import("./get.ts")).get)(...all);
+    });
   withKey(program.command("del <key>"))
     .description("delete a key, or all keys with a prefix")
     .option("--prefix", "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key")
@@ -58,6 +85,9 @@ export function registerDataCommands(program: Command): void {
     .option("--idempotency-key <key>", "a repetition with the same idempotency key returns the first result")
     .addHelpText("after", "\nExamples:\n  epoxy add visits 1\n  epoxy add stock -3 --min 0")
     .action(async (...all) => (await import("./add.ts")).add(...all));
+}
+
+function registerManyKeyCommands(program: Command): void {
   withClientOptions(program.command("txn <file>"))
     .description("execute checks and commands on several keys atomically, from a JSON file (- for standard input)")
     .option("--idempotency-key <key>", "a repetition with the same idempotency key returns the first result")
@@ -84,6 +114,7 @@ export function registerDataCommands(program: Command): void {
   withClientOptions(program.command("watch [prefix]"))
     .description("print each new change when this datacenter executes it, until Ctrl-C")
     .option("--key <key>", "watch exactly this key, instead of a prefix")
+    .addOption(new Option("--prefix", "as in etcdctl; the argument is always a prefix").conflicts("key").hideHelp())
     .option("--previous", "show also what the key had before each change")
     .option("--progress", "say about once a second how old the stream is")
     .option("--base64", keysInBase64)

@@ -1,26 +1,22 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { connect } from "node:tls";
-import type { Connection } from "@temporalio/client";
 import { RequestError } from "../../client/errors.ts";
 import type { ClusterAnswer, Member } from "../../client/types.ts";
-import { createDurabilityCheck } from "../../proposals/store/durability.ts";
-import { createMaxmemoryCheck } from "../../proposals/store/maxmemory.ts";
-import { checkPermissions } from "../../proposals/store/permissions.ts";
-import { askAsDefaultUser, askRedis } from "../../proposals/store/redis-probe.ts";
-import { explain } from "../../proposals/store/redis-trouble.ts";
-import { parseRedisUrl } from "../../proposals/store/redis-url.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
 import { certificateTroubles, dayOf } from "../../server/access/certificates.ts";
 import { variable } from "../../server/settings/sources.ts";
+import { conditionOf } from "../condition.ts";
 import { type Context, withClient } from "../context.ts";
+import { coordinatorName, describeChange } from "../describe-change.ts";
 import { exit, hintOf, tlsHintOf } from "../exit.ts";
+import { type Finding, failure, finding } from "../finding.ts";
 import { type Health, healthOfAll, hearsQuorum } from "../health.ts";
 import { io } from "../io.ts";
 import { json, line, table } from "../output.ts";
+import { type Summary, summarize } from "../summary.ts";
+import { checkRedis, checkTemporal } from "./doctor-services.ts";
 
-/** `mend` says how to solve the problem. null: there is none. The JSON output has these names. */
-type Finding = { readonly check: string; readonly ok: boolean; readonly found: string; readonly mend: string | null };
 type Options = { readonly redis?: string; readonly temporal?: string; readonly temporalNamespace?: string };
 
 const clockAheadSecondsMax = 2;
@@ -31,14 +27,19 @@ export const doctor = withClient<Options>(async (context) => {
   const redis = context.options.redis ?? env("EPOXY_REDIS") ?? env("REDIS_URL");
   const temporal = context.options.temporal ?? env("EPOXY_TEMPORAL") ?? env("TEMPORAL_ADDRESS");
   const namespace = context.options.temporalNamespace ?? env("EPOXY_TEMPORAL_NAMESPACE") ?? null;
+  const cluster = await checkCluster(context, { redis: redis === undefined, temporal: temporal === undefined });
   const findings = [
     checkNode(),
-    ...(await checkCluster(context)),
+    ...cluster.findings,
     ...(redis === undefined ? [] : await checkRedis(redis)),
     ...(temporal === undefined ? [] : await checkTemporal(temporal, namespace)),
   ];
   const wrong = findings.filter((each) => !each.ok);
-  if (context.json) json({ ok: wrong.length === 0, findings });
+  const count = `${wrong.length === 0 ? "no" : wrong.length} ${wrong.length === 1 ? "problem" : "problems"} found`;
+  const where = wrong.length === 0 ? "" : ` (${[...new Set(wrong.map(({ check }) => check))].join(", ")})`;
+  // A healthy cluster does not explain the other findings, so the line names them.
+  const summary = cluster.state === "healthy" ? `${count}${where}; ${cluster.text}` : cluster.text;
+  if (context.json) json({ ok: wrong.length === 0, findings, summary });
   else {
     line(
       table(
@@ -47,37 +48,34 @@ export const doctor = withClient<Options>(async (context) => {
       ),
     );
     for (const each of wrong) if (each.mend !== null) line(`${each.check}: ${each.mend}`);
-    if (redis === undefined)
+    const isUnchecked = (name: string) => !findings.some(({ check }) => check.endsWith(name));
+    if (isUnchecked("Redis"))
       line(
         "Redis was not checked: run this in its datacenter with EPOXY_REDIS set (or with --redis URL, but then `ps` shows its password).",
       );
-    if (temporal === undefined) line("Temporal was not checked: give --temporal HOST:PORT (or EPOXY_TEMPORAL).");
+    if (isUnchecked("Temporal")) line("Temporal was not checked: give --temporal HOST:PORT (or EPOXY_TEMPORAL).");
+    line(summary);
   }
   return wrong.length === 0 ? exit.done : exit.error;
 });
-
-function finding(check: string, ok: boolean, found: string, cure: string): Finding {
-  return { check, ok, found, mend: ok ? null : cure };
-}
-
-/** @param problem in the form "what is wrong: what to do" */
-function failure(check: string, problem: string): Finding {
-  const [found = "", ...cure] = problem.split(": ");
-  return finding(check, false, found, cure.join(": "));
-}
 
 function checkNode(): Finding {
   return finding("Node.js", !isNodeTooOld(), process.versions.node, `install Node.js ${nodeWanted}`);
 }
 
-async function checkCluster(context: Context<Options>): Promise<Finding[]> {
+/** @param fromServers whether to report what the servers know of these services, because the user gave no address to check directly */
+async function checkCluster(
+  context: Context<Options>,
+  fromServers: { readonly redis: boolean; readonly temporal: boolean },
+): Promise<Summary & { readonly findings: readonly Finding[] }> {
   try {
     const { cluster, members } = await healthOfAll(context);
     const epochs = new Set(members.filter((each) => each.epoch !== null && each.status === "active").map((each) => each.epoch));
     // A ready voter hears from a quorum.
     const hasQuorum = members.some((each) => each.votes && hearsQuorum(each));
-    return [
-      ...members.flatMap((each) => [...checkMember(each, cluster, hasQuorum), ...checkStalls(each)]),
+    const isCoordinatorGone = members.some((each) => each.id === cluster.coordinator && isGone(each));
+    const findings = [
+      ...members.flatMap((each) => [...checkMember(each, { cluster, members, hasQuorum }), ...checkStalls(each)]),
       ...(await Promise.all(cluster.replicas.map(checkCertificate))).flat(),
       ...members.flatMap(checkSettings),
       ...checkVersions(members),
@@ -89,15 +87,35 @@ async function checkCluster(context: Context<Options>): Promise<Finding[]> {
         [...epochs].join(", "),
         "a datacenter in an older epoch catches up by itself; if it does not, see its log",
       ),
-      cluster.replica.status === "joining" || cluster.replica.status === "removed"
-        ? checkAsked(cluster)
-        : checkReconfiguration(cluster, hasQuorum),
+      ...(fromServers.redis ? redisByServers(members) : []),
+      ...(fromServers.temporal ? temporalByServers(cluster) : []),
     ];
+    if (cluster.replica.status === "joining" || cluster.replica.status === "removed") findings.push(checkAsked(cluster));
+    else if (cluster.reconfiguration !== null || !isCoordinatorGone) findings.push(checkReconfiguration(cluster, hasQuorum));
+    return { ...summarize(members), findings };
   } catch (error) {
     if (!(error instanceof RequestError)) throw error;
     const start = `start a server, or give the address of one with --api (asked: ${context.endpoints.join(", ")})`;
-    return [finding("client API", false, error.message, tlsHintOf(error) ?? (error.status === 401 ? (hintOf(error) ?? start) : start))];
+    const remedy = tlsHintOf(error) ?? (error.status === 401 ? (hintOf(error) ?? start) : start);
+    const text = "the state of the cluster is not known: no datacenter reported it";
+    return { state: "unavailable", text, findings: [finding("client API", false, error.message, remedy)] };
   }
+}
+
+/** It responds at neither address. That is one finding, so its effects on other checks are not reported again. */
+function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
+  return !reachable && !refuses && tlsHint === null && ownProblems === null;
+}
+
+/** A server is ready only while its Redis is durable and has free memory, and it warns of missing permissions. */
+function redisByServers(members: readonly Health[]): Finding[] {
+  const names = members.filter(({ ready, warnings = [] }) => ready && warnings.length === 0).map(({ name }) => name);
+  return names.length === 0 ? [] : [finding("Redis", true, `no problem reported by ${names.join(", ")}`, "")];
+}
+
+/** The state of changes comes from a query to the coordinator's workflow, which needs its Temporal and a worker. */
+function temporalByServers(cluster: ClusterAnswer): Finding[] {
+  return cluster.reconfiguration === null ? [] : [finding("Temporal", true, `runs the coordinator in ${coordinatorName(cluster)}`, "")];
 }
 
 /** The finding for a datacenter that belongs to no cluster, and so knows nothing about one. */
@@ -110,27 +128,32 @@ function checkAsked({ replica }: ClusterAnswer): Finding {
   );
 }
 
-function checkReconfiguration({ coordinator, reconfiguration }: ClusterAnswer, hasQuorum: boolean): Finding {
+function checkReconfiguration(cluster: ClusterAnswer, hasQuorum: boolean): Finding {
+  const { reconfiguration } = cluster;
   if (reconfiguration === null)
     return finding(
       "reconfiguration",
       false,
       "not known",
-      `datacenter ${coordinator} has the coordinator: check that it answers, and that its Temporal and a worker run there${hasQuorum ? ". Reads and writes still work" : ""}`,
+      `${coordinatorName(cluster)} has the coordinator: check that it responds, and that its Temporal and a worker run there${hasQuorum ? ". Reads and writes still work" : ""}`,
     );
   const isLate = reconfiguration.phase !== "settled" && Date.now() - reconfiguration.since > 3_600_000;
   return finding(
     "reconfiguration",
     !isLate,
-    reconfiguration.phase,
-    "a change has been under way for over an hour: `epoxy members` shows what it waits for, `epoxy members cancel` cancels it",
+    reconfiguration.phase === "settled" ? "settled" : describeChange(cluster),
+    "a change has been in progress for over an hour: `epoxy members` shows what it waits for, `epoxy members cancel` cancels it",
   );
 }
 
 const noQuorum =
   'No voter that answers has a quorum, so members cannot be changed now. If a majority is lost for good: docs/operating/recovery.md, "A majority is lost for good"';
 
-function checkMember(member: Health, { coordinator, reconfiguration }: ClusterAnswer, hasQuorum: boolean): Finding[] {
+type Survey = { readonly cluster: ClusterAnswer; readonly members: readonly Health[]; readonly hasQuorum: boolean };
+
+function checkMember(member: Health, survey: Survey): Finding[] {
+  const { cluster, members, hasQuorum } = survey;
+  const { coordinator, reconfiguration } = cluster;
   const isSettled = reconfiguration?.phase === "settled";
   const name = `datacenter ${member.id} (${member.name})`;
   const takeover =
@@ -148,14 +171,10 @@ function checkMember(member: Health, { coordinator, reconfiguration }: ClusterAn
   if (!member.reachable) {
     const start = `start its servers, or repair the connection to ${member.apiUrl}`;
     const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
-    return [
-      finding(
-        name,
-        false,
-        member.problems.join("; "),
-        hasQuorum ? `${start}; if it is lost for good: ${replace}` : `${start}. ${noQuorum}`,
-      ),
-    ];
+    const found = `${conditionOf(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
+    if (!isGone(member)) return [finding(name, false, found, `its peers reach it, so check the connection from here to ${member.apiUrl}`)];
+    const waits = member.id === coordinator && reconfiguration === null ? "it has the coordinator, so membership changes wait: " : "";
+    return [finding(name, false, found, hasQuorum ? `${waits}${start}; if it is lost for good: ${replace}` : `${start}. ${noQuorum}`)];
   }
   // A voter cannot be joining, nor can any datacenter while no change of members is under way. If one says so, its disk was emptied.
   if (member.status === "joining" && (member.votes || isSettled))
@@ -169,9 +188,17 @@ function checkMember(member: Health, { coordinator, reconfiguration }: ClusterAn
           : `start the others. ${noQuorum}`,
       ),
     ];
+  return checkRunning(name, member, survey);
+}
+
+function checkRunning(name: string, member: Health, { members }: Survey): Finding[] {
+  const gone = members.filter(isGone).map(({ id }) => id);
+  const voters = members.filter(({ votes }) => votes);
+  // Without a majority no voter is ready. The findings are the voters that are gone, not those that wait for them.
+  const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isGone).length * 2 >= voters.length;
   const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);
   // A learner need not be ready. A voter must be, also while it copies its data again and reports that it is learning.
-  const isAsExpected = member.ready || (member.status !== "active" && !member.votes);
+  const isAsExpected = member.ready || waitsForOthers || (member.status !== "active" && !member.votes);
   return [
     finding(
       name,
@@ -188,7 +215,7 @@ function checkMember(member: Health, { coordinator, reconfiguration }: ClusterAn
       "synchronize both clocks by NTP: peers refuse each other if a clock is wrong",
     ),
     ...(member.warnings ?? []).map((warning) => failure(`${name} Redis`, warning)),
-    ...(member.status === "active" ? checkPeers(name, member) : []),
+    ...(member.status === "active" ? checkPeers(name, member, gone) : []),
   ];
 }
 
@@ -202,7 +229,8 @@ function checkStalls({ id, name, stalls }: Health): Finding[] {
   return stalls.map(({ kind, found, remedy }) => finding(`datacenter ${id} (${name}) ${kind}`, false, found, remedy));
 }
 
-function checkPeers(name: string, { hears, untold }: Health): Finding[] {
+/** @param gone the datacenters that have a finding of their own */
+function checkPeers(name: string, { hears, untold }: Health, gone: readonly number[]): Finding[] {
   if (hears === null && untold === null) return [];
   const { heard, silent } = hears ?? { heard: [], silent: [] };
   const parts = [
@@ -213,11 +241,11 @@ function checkPeers(name: string, { hears, untold }: Health): Finding[] {
   return [
     finding(
       `${name} peers`,
-      untold === null && silent.length === 0,
+      untold === null && silent.every((id) => gone.includes(id)),
       found,
       untold === null
-        ? "check that those datacenters run, that they can be reached from there at their peer addresses (`epoxy members`), and that all have the same peer secret, and certificates of one authority. The log there has the reason"
-        : "check that the datacenter that was asked can reach it at its peer address (`epoxy members`), and that both have the same peer secret, build and authority of certificates",
+        ? "check that those datacenters run, that they can be reached from there at their peer addresses (`epoxy members`), and that all have the same peer secret, and certificates of one CA. The log there has the reason"
+        : "check that the datacenter that was asked can reach it at its peer address (`epoxy members`), and that both have the same peer secret, build and CA",
     ),
   ];
 }
@@ -278,72 +306,9 @@ function checkFormat({ format = 1 }: ClusterAnswer, members: readonly Health[]):
 /** Never a problem. It says what could be saved. */
 function checkDeleted({ deletedKeys, forgetsDeletedKeys }: ClusterAnswer): Finding[] {
   if (deletedKeys == null) return [];
-  const cost = `${deletedKeys.count.toLocaleString("en")} when they were last counted, some ${(deletedKeys.bytes / 1e6).toFixed(1)} MB of Redis`;
+  if (deletedKeys.count === 0) return [finding("deleted keys", true, "0", "")];
+  const cost = `${deletedKeys.count.toLocaleString("en")} (about ${(deletedKeys.bytes / 1e6).toFixed(1)} MB of tombstones in Redis)`;
   const end =
-    forgetsDeletedKeys === true ? "each for a day or two" : "for ever, unless they are forgotten: see `epoxy members forget-deleted`";
-  return [finding("deleted keys", true, `${cost}, ${end}`, "")];
-}
-
-async function checkRedis(url: string): Promise<Finding[]> {
-  // The same check as in the server, which does not vote if it finds a problem.
-  const ask = (...command: string[]) => askRedis(url, [command]).then(([answer]) => answer);
-  try {
-    await ask("PING");
-    const problems = await createDurabilityCheck((commands) => askAsDefaultUser(url, commands))(ask);
-    const full = await createMaxmemoryCheck()(ask);
-    if (full !== null) problems.push(full);
-    const missing = await checkPermissions(parseRedisUrl(url).username, ask, (commands) => askAsDefaultUser(url, commands));
-    problems.push(...missing.map(({ text }) => text));
-    if (problems.length === 0) return [finding("Redis", true, "keeps what it acknowledges", "")];
-    return problems.map((problem) => failure("Redis", problem));
-  } catch (error) {
-    const { what, cure } = explain(error);
-    return [finding("Redis", false, what, cure)];
-  }
-}
-
-const temporalPatienceMs = 5_000;
-
-async function checkTemporal(address: string, givenNamespace: string | null): Promise<Finding[]> {
-  const { Connection } = await import("@temporalio/client");
-  // The same connection as in the server, with TLS or a key if Temporal's own settings have them.
-  const { connectionSettings, temporalTrouble } = await import("../../server/temporal/connection.ts");
-  let namespace = givenNamespace ?? "default";
-  try {
-    const settings = connectionSettings({ address, namespace: givenNamespace });
-    namespace = settings.namespace;
-    // Without the client's own retries, which would hide the error behind a deadline.
-    const connection = Connection.lazy({ ...settings.connection, interceptors: [] });
-    try {
-      const { serverVersion } = await connection.withDeadline(Date.now() + temporalPatienceMs, () =>
-        connection.workflowService.getSystemInfo({}),
-      );
-      return [finding("Temporal", true, `server ${serverVersion}`, ""), await checkSearchAttributes(connection, namespace)];
-    } finally {
-      await connection.close();
-    }
-  } catch (error) {
-    return [
-      finding(
-        "Temporal",
-        false,
-        temporalTrouble(error, address),
-        `start Temporal at ${address}, or correct the address or the namespace ${namespace}. Reads and writes work without it, changes of the members do not`,
-      ),
-    ];
-  }
-}
-
-async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {
-  const { missingSearchAttributes, searchAttributesWanted } = await import("../../server/temporal/search-attributes.ts");
-  const missing = await missingSearchAttributes(connection, namespace);
-  const check = "Temporal search attributes";
-  const needed = `members cannot be changed without these in namespace ${namespace}: ${searchAttributesWanted}`;
-  if (missing === null) return finding(check, true, `could not be checked; ${needed}`, "");
-  return finding(
-    check,
-    missing.length === 0,
-    missing.length === 0 ? "all there" : `missing ${missing.join(", ")}`,
-    `create them: ${needed}`,
-  );
+    forgetsDeletedKeys === true ? "each is purged after a day or two" : "`epoxy members forget-deleted` explains how to purge them";
+  return [finding("deleted keys", true, `${cost}; ${end}`, "")];
 }

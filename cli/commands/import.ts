@@ -1,4 +1,5 @@
 /** `epoxy import FILE`: writes the keys of a file in the form of `epoxy export`. Nothing is written before every line was checked. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { toShortWire } from "../../client/bytes.ts";
 import type { Client, WireBytes } from "../../client/client.ts";
@@ -15,6 +16,7 @@ import { asObject, onlyFields } from "../../server/http/fields.ts";
 import { keyFromJson, leaseFromJson, presentValueFromJson } from "../../server/http/json.ts";
 import { withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { openSource, type Source } from "../source.ts";
 import { createWaitLine } from "../wait-line.ts";
@@ -38,7 +40,7 @@ const AGAIN_MS = 500;
 
 export const importKeys = withClient<{ readonly ifAbsent?: boolean }>(async ({ client, options, json: isJson }, [file = "-"]) => {
   const source = await openSource(file);
-  const progress = !isJson && process.stderr.isTTY ? createWaitLine(process.stderr) : null;
+  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
   const counts: Counts = { written: 0, kept: 0, leased: 0 };
   let total = 0;
   try {

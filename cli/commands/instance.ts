@@ -15,7 +15,7 @@ type Seen = { readonly id: number; readonly name: string; readonly instance: Ins
 export const instance = withClient<{ readonly recover?: boolean }>(async (context, [text = ""]) => {
   const { client, json: asJson } = context;
   const [, owner = "", slot = ""] = /^(.+)\.([1-9]\d{0,12})$/.exec(text) ?? [];
-  if (slot === "") throw new UsageError(`an instance is written R.SLOT, as in 1.7, not ${JSON.stringify(text)}`);
+  if (slot === "") throw new UsageError(`a log entry is written R.SLOT, as in 1.7, not ${JSON.stringify(text)}`);
   const id = `${await datacenterId(client, owner)}.${slot}`;
   const decided = context.options.recover === true ? await client.recover(id) : null;
   const { replicas } = await client.cluster();
@@ -29,14 +29,14 @@ export const instance = withClient<{ readonly recover?: boolean }>(async (contex
   if (asJson) json({ id, ...(decided === null ? {} : { recovered: decided }), replicas: seen });
   else {
     if (decided !== null) note(`decided: ${commandsText(decided)}, after ${depsText(decided.deps)}`);
-    line(table(["replica", "name", "status", "epoch", "ballot", "after", "commands"], seen.map(row)));
+    line(table(["id", "name", "status", "epoch", "ballot", "after", "commands"], seen.map(row)));
   }
   if (seen.some((each) => each.instance !== null)) return exit.done;
   // A learner has no log to read. A voter that is not ready has one, but does not show it.
   const hasNoLog = ({ member, error }: (typeof found)[number]) =>
     error?.code === "notReady" && member.status !== "active" && member.status !== "leaving";
   if (found.some((each) => each.error !== null && !hasNoLog(each))) return exit.unreachable;
-  if (!asJson) note("No replica has this instance in its log: either it was executed everywhere and dropped, or it never existed.");
+  if (!asJson) note("No datacenter has this entry in its log: either it was executed everywhere and dropped, or it never existed.");
   return exit.conditionNotMet;
 });
 

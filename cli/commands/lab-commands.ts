@@ -1,5 +1,7 @@
 /** The commands that need no cluster: the latency lab and the planner. */
+
 import type { Command } from "commander";
+import { refuseUnknownCommand } from "../unknown-command.ts";
 
 export function registerLabCommands(program: Command): void {
   const lab = program
@@ -31,8 +33,9 @@ export function registerLabCommands(program: Command): void {
     )
     .allowExcessArguments()
     .action(async (_options, command: Command) => {
-      // An argument here is a mistyped subcommand. Commander's own error suggests the right one.
-      if (command.args.length > 0) (command as unknown as { unknownCommand(): never }).unknownCommand();
+      // An argument here is a mistyped subcommand.
+      const [mistyped] = command.args;
+      if (mistyped !== undefined) refuseUnknownCommand(command, mistyped);
       await (await import("./lab.ts")).lab(command.opts());
     });
   lab

@@ -1,5 +1,5 @@
 /** The commands about leases: their names, arguments and help. */
-import type { Command } from "commander";
+import { Command, type ParseOptionsResult } from "commander";
 import { withClientOptions } from "../client-options.ts";
 
 const lockHelp = `
@@ -17,25 +17,31 @@ expires after --ttl. Without a terminal, a guard process kills the command's pro
 Example:
   epoxy lock --wait 60 nightly-report -- ./report.sh --all`;
 
+/** Commander's passThroughOptions stops at the first operand, but our options may also follow the key. */
+class LockCommand extends Command {
+  override parseOptions(args: string[]): ParseOptionsResult {
+    return super.parseOptions(withSeparator(this, args));
+  }
+}
+
 export function registerLeaseCommands(program: Command): void {
-  const lock = withClientOptions(program.command("lock <key> <command...>"))
+  const lock = new LockCommand("lock").copyInheritedSettings(program).arguments("<key> <command...>");
+  program.addCommand(lock);
+  withClientOptions(lock)
     .usage("[options] <key> [--] <command...>")
     .description("run a command while this caller alone holds a lock; exits with the command's code, or with 3 if the lock is not free")
     .option("--wait <seconds>", "how long to wait for the lock, also during an outage (default: until it is free)")
     .option("--ttl <seconds>", "how long the lock outlives this process if it is killed (default: 15)")
     .addHelpText("after", lockHelp)
     .action(async (...all) => (await import("./lock.ts")).lock(...all));
-  // Commander's passThroughOptions stops at the first operand, but our options may also follow the key.
-  const parseOptions = lock.parseOptions.bind(lock);
-  lock.parseOptions = (args) => parseOptions(withSeparator(lock, args));
   const lease = program.command("lease").description("grant, renew, revoke and list leases, with which keys end");
-  withClientOptions(lease.command("grant"))
+  withClientOptions(lease.command("grant [seconds]"))
     .description("grant a lease and print its id")
-    .option("--ttl <seconds>", "how long it lasts without a renewal (default: 15)")
-    .addHelpText("after", "\nExample:\n  epoxy lease grant --ttl 60")
+    .option("--ttl <seconds>", "how long it lasts without a renewal, in place of the argument (default: 15)")
+    .addHelpText("after", "\nExample:\n  epoxy lease grant 60")
     .action(async (...all) => (await import("./lease.ts")).grant(...all));
   withClientOptions(lease.command("renew <lease>"))
-    .description("begin the time of a lease anew; exit code 3 if it has ended")
+    .description("restart the TTL of a lease; exit code 3 if it has ended")
     .addHelpText("after", "\nExample:\n  epoxy lease renew 4f2a9c01b7d83e5566aa0192c3d4e5f6")
     .action(async (...all) => (await import("./lease.ts")).renew(...all));
   withClientOptions(lease.command("revoke <lease>"))

@@ -1,19 +1,20 @@
 import { textOf } from "../../client/client.ts";
 import { numberOf, withClient } from "../context.ts";
-import { exit } from "../exit.ts";
+import { exit, UsageError } from "../exit.ts";
 import { line, note, json as printJson, table } from "../output.ts";
 
 type Listed = { readonly id: string; readonly ttlMs: number; readonly leftMs: number };
 type Page = { readonly leases: readonly Listed[]; readonly cursor: string | null };
 
 /** The option `--ttl`, in the client's form. @throws UsageError */
-export function ttlOf(ttl: string | undefined): { readonly ttlMs?: number } {
-  return ttl === undefined ? {} : { ttlMs: Math.round(numberOf("--ttl", ttl, 2, 3_600) * 1_000) };
+export function ttlOf(ttl: string | undefined, name = "--ttl"): { readonly ttlMs?: number } {
+  return ttl === undefined ? {} : { ttlMs: Math.round(numberOf(name, ttl, 2, 3_600) * 1_000) };
 }
 
-export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }) => {
+export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }, [seconds]) => {
+  if (seconds !== undefined && options.ttl !== undefined) throw new UsageError("give the TTL once: as an argument, or with --ttl");
   // It is not renewed after the client is closed.
-  const { id, ttlMs, tokenBase } = await client.lease(ttlOf(options.ttl));
+  const { id, ttlMs, tokenBase } = await client.lease(seconds === undefined ? ttlOf(options.ttl) : ttlOf(seconds, "the TTL in seconds"));
   if (json) printJson({ id, ttlMs, tokenBase });
   else line(id);
   return exit.done;

@@ -2,8 +2,8 @@ import { fromWire, type WireBytes } from "../../client/bytes.ts";
 import type { Client, ListOptions } from "../../client/client.ts";
 import { RequestError } from "../../client/errors.ts";
 import type { KeyAnswer } from "../../client/types.ts";
-import { integer, keyOf, withClient } from "../context.ts";
-import { exit } from "../exit.ts";
+import { type Context, integer, keyOf, withClient } from "../context.ts";
+import { type ExitCode, exit } from "../exit.ts";
 import { inBase64, inJson, json, line, note, room, showShort, table, write } from "../output.ts";
 
 const pageEntries = 1_000;
@@ -18,7 +18,14 @@ type Page = { readonly entries: readonly KeyAnswer[]; readonly folders?: readonl
 /** A key, or a folder, which has no version and no value. */
 type Found = Pick<KeyAnswer, "key"> & Partial<KeyAnswer>;
 
-export const list = withClient<Options>(async ({ client, options, json: isJson }, [text]) => {
+export const list = withClient<Options>((context, [text]) => listKeys(context, text));
+
+/** `epoxy get --prefix`. Like every `get`, it is linearizable by default. */
+export const getPrefix = withClient<Options>((context, [text]) =>
+  listKeys({ ...context, options: { read: "linearizable", ...context.options } }, text),
+);
+
+async function listKeys({ client, options, json: isJson }: Context<Options>, text: string | undefined): Promise<ExitCode> {
   const limit = options.limit === undefined ? Number.POSITIVE_INFINITY : integer("--limit", options.limit, { min: 1, max: 1_000_000_000 });
   const { read, delimiter } = options;
   const asked = { prefix: text === undefined ? undefined : keyOf(text, options), read, delimiter };
@@ -31,7 +38,7 @@ export const list = withClient<Options>(async ({ client, options, json: isJson }
   const pages = pagesOf(client, { ...asked, keysOnly: options.keysOnly === true && !isJson }, limit);
   await (isJson ? printJson(pages) : printLines(pages, options));
   return exit.done;
-});
+}
 
 /** Stops at the limit, so that a large prefix is not scanned to its end. */
 async function countUpTo(client: Client, asked: ListOptions, limit: number): Promise<number> {

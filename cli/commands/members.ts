@@ -1,7 +1,8 @@
 import type { ChangeAnswer, ClusterAnswer, NewMember } from "../../client/types.ts";
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
-import { type ExitCode, exit } from "../exit.ts";
+import { describeChange } from "../describe-change.ts";
+import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
 import { type Goal, waitFor } from "../wait-for-change.ts";
@@ -9,9 +10,7 @@ import { createWaitLine } from "../wait-line.ts";
 import { readJson } from "./txn.ts";
 
 type Wait = { readonly wait?: boolean };
-type MemberOptions = Wait & { readonly peer: string; readonly learner?: boolean };
-
-const notKnown = "the state of changes is not known: the coordinator's datacenter, or its Temporal, does not answer just now";
+type MemberOptions = Wait & { readonly learner?: boolean };
 
 const keepsSecrets =
   'The removed datacenter still has the peers\' secret and the tokens. Unless you control its machines, change them: SECURITY.md, "Changing secrets".';
@@ -37,8 +36,9 @@ export const remove = withClient<Wait>(async (context, [datacenter = ""]) => {
 });
 
 export const replace = withClient<MemberOptions>(async (context, [datacenter = "", name = ""], own) => {
+  const successor = newMember(name, own, false);
   const member = await datacenterId(context.client, datacenter);
-  const change = await context.client.replaceReplica(member, newMember(name, own, false), context.patience);
+  const change = await context.client.replaceReplica(member, successor, context.patience);
   const ended = await finish(context, change, { kind: "replaced", id: member, name });
   if (!context.json) note(keepsSecrets);
   return ended;
@@ -138,14 +138,16 @@ function printMembers(cluster: ClusterAnswer, done = ""): void {
   const rows = cluster.replicas.map((each) => [each.id, each.name, each.status, each.apiUrl, each.peerUrl]);
   line(table(["id", "name", "status", "api", "peer"], rows));
   const { reconfiguration } = cluster;
-  if (reconfiguration === null) return note(`${done}${notKnown}`);
-  const { generation, phase } = reconfiguration;
-  const detail = reconfiguration.detail === "" ? "" : `: ${reconfiguration.detail}`;
-  // A generation is the number of the whole desired set, so an older change that is stuck has the same number now.
-  note(done === "" || phase === "settled" ? `change ${generation} is ${phase}${detail}` : `${done}another one is ${phase}${detail}`);
-  if (reconfiguration.workflowUrl) note(`see ${reconfiguration.workflowUrl}`);
+  note(`${done}${describeChange(cluster)}`);
+  if (reconfiguration?.workflowUrl) note(`see ${reconfiguration.workflowUrl}`);
 }
 
+/** `--peer` and `--api` are the older names of `--peer-url` and `--api-url`. @throws UsageError */
 function newMember(name: string, own: Readonly<Record<string, unknown>>, learner: boolean): NewMember {
-  return { name, peerUrl: checkUrl(String(own["peer"])), apiUrl: checkUrl(String(own["api"])), ...(learner ? { voter: false } : {}) };
+  const given = own as { readonly peerUrl?: string; readonly peer?: string; readonly apiUrl?: string; readonly api?: readonly string[] };
+  const peerUrl = given.peerUrl ?? given.peer;
+  const apiUrl = given.apiUrl ?? given.api?.at(-1);
+  if (peerUrl === undefined || apiUrl === undefined)
+    throw new UsageError(`give both addresses of ${name}: --peer-url URL for the other datacenters, and --api-url URL for clients`);
+  return { name, peerUrl: checkUrl(peerUrl), apiUrl: checkUrl(apiUrl), ...(learner ? { voter: false } : {}) };
 }

@@ -1,7 +1,9 @@
 import type { Condition, WriteOptions } from "../../client/client.ts";
+import { NothingHappened } from "../../client/errors.ts";
 import { integer, keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { json, line, readInput } from "../output.ts";
+import { ttlOf } from "./lease.ts";
 
 type Options = {
   readonly base64?: boolean;
@@ -11,9 +13,18 @@ type Options = {
   readonly idempotencyKey?: string;
 };
 
-export const put = withClient<Options & { readonly lease?: string }>(async ({ client, options, json: asJson }, [key = "", value = ""]) => {
+type PutOptions = Options & { readonly lease?: string; readonly ttl?: string };
+
+export const put = withClient<PutOptions>(async ({ client, options, json: asJson }, [text = "", value = ""]) => {
+  const [key, given, ttl] = [keyOf(text, options), conditions(options), ttlOf(options.ttl)];
   const bytes = value === "-" ? await readInput("-") : value;
-  const answer = await client.put(keyOf(key, options), bytes, { ...conditions(options), lease: options.lease });
+  // The client stops renewing this lease when the command ends, so the key expires with it.
+  const granted = options.ttl === undefined ? null : await client.lease(ttl);
+  const answer = await client.put(key, bytes, { ...given, lease: granted?.id ?? options.lease }).catch(async (error: unknown) => {
+    // If revoking fails too, the unused lease still expires by itself.
+    if (granted !== null && error instanceof NothingHappened) await client.endLease(granted.id).catch(() => undefined);
+    throw error;
+  });
   if (asJson) json(answer);
   else line(`ok, version ${answer.version}, instance ${answer.instance}`);
   return exit.done;

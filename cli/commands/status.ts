@@ -1,14 +1,21 @@
+import type { ClusterAnswer } from "../../client/types.ts";
+import { conditionOf } from "../condition.ts";
 import { withClient } from "../context.ts";
+import { coordinatorName, describeChange } from "../describe-change.ts";
 import { exit } from "../exit.ts";
 import { type Health, healthOfAll, hearsQuorum } from "../health.ts";
-import { json, line, note, table } from "../output.ts";
+import { io } from "../io.ts";
+import { json, line, note, type Row, table } from "../output.ts";
+import { summarize } from "../summary.ts";
 
-export const status = withClient(async (context) => {
+const exitOfCheck = { healthy: exit.done, degraded: exit.conditionNotMet, unavailable: exit.unreachable } as const;
+
+export const status = withClient<{ readonly check?: boolean }>(async (context) => {
   const { cluster, members } = await healthOfAll(context);
-  const voters = members.filter(({ votes }) => votes);
-  const readyVoters = voters.filter(({ ready }) => ready);
-  // Such a voter hears from a quorum, even if some of its voters cannot be asked from here.
-  const quorum = voters.some(hearsQuorum);
+  const { state, text } = summarize(members);
+  // Such a voter hears from a quorum, even if some of its voters cannot be reached from here.
+  const quorum = members.some((member) => member.votes && hearsQuorum(member));
+  const isCheck = context.options.check === true;
   if (context.json) {
     json({
       clusterId: cluster.clusterId,
@@ -16,43 +23,41 @@ export const status = withClient(async (context) => {
       epoch: cluster.epoch,
       coordinator: cluster.coordinator,
       quorum,
-      replicas: members,
+      replicas: members.map((member) => ({ ...member, health: conditionOf(member, members) })),
       reconfiguration: cluster.reconfiguration,
+      state,
+      summary: text,
     });
-  } else if (members.length === 0) {
-    note(`The datacenter that was asked is ${cluster.replica.status}: it is in no cluster. Ask another one with --api URL.`);
-  } else {
-    line(table(["id", "name", "status", "ready", "epoch", "ms", "api"], members.map(row)));
-    for (const member of members) for (const problem of member.problems) note(`${member.name}: ${problem}`);
-    for (const member of members) for (const { found } of member.stalls) note(`${member.name}: ${found}`);
-    note(
-      `cluster ${cluster.name}, epoch ${cluster.epoch}, coordinator in ${cluster.coordinator}, ${readyVoters.length} of ${voters.length} voters ready`,
-    );
-    note(
-      cluster.reconfiguration === null
-        ? "changes of members must wait: the coordinator's datacenter, or its Temporal, does not answer just now"
-        : `change ${cluster.reconfiguration.generation} is ${cluster.reconfiguration.phase}`,
-    );
-    if (!quorum) note(isLost(voters) ? lost : notKnown);
+  } else if (isCheck) line(text);
+  else {
+    if (members.length > 0) printDetails(cluster, members);
+    note(text);
   }
+  if (isCheck) return exitOfCheck[state];
   return quorum ? exit.done : exit.unreachable;
 });
 
-const lost = "There is no quorum: writes and linearizable reads are refused until more voters are back.";
-const notKnown =
-  "No voter that answers is ready, and some cannot be asked from here. If those are down, there is no quorum. Otherwise ask one with --api URL.";
-
-/**
- * Whether the quorum is lost for certain: either all voters answered and none is ready, or so many report that they cannot reach enough
- * voters that the others cannot be a majority.
- */
-function isLost(voters: readonly Health[]): boolean {
-  const unasked = voters.filter(({ reachable }) => !reachable).length;
-  const isCutOff = ({ problems }: Health) => problems.some((each) => /voters can be reached/.test(each));
-  return unasked === 0 || (voters.some(isCutOff) && voters.filter((each) => !isCutOff(each)).length <= voters.length / 2);
+function printDetails(cluster: ClusterAnswer, members: readonly Health[]): void {
+  const rows = members.map((member) => (io().stdout.isTTY ? terminalRow(member, members) : pipedRow(member)));
+  line(table(["id", "name", "role", "health", "epoch", "latency", "api"], rows));
+  for (const member of members) {
+    const { name, problems, stalls, warnings = [], settingsProblems = [] } = member;
+    // A learner is never ready, and that is not a problem.
+    const faults = conditionOf(member, members) === "ready" ? [] : problems;
+    for (const text of [...faults, ...stalls.map(({ found }) => found), ...warnings, ...settingsProblems]) note(`${name}: ${text}`);
+  }
+  note(`cluster: ${cluster.name}, epoch: ${cluster.epoch}, coordinator: ${coordinatorName(cluster)}`);
+  if (cluster.reconfiguration?.phase !== "settled") note(describeChange(cluster));
 }
 
-function row(member: Health): (string | number)[] {
+function terminalRow(member: Health, all: readonly Health[]): Row {
+  const { id, name, apiUrl, epoch, roundTripMs, votes } = member;
+  const role = votes ? "voter" : member.status === "learning" ? "learner" : member.status;
+  return [id, name, role, conditionOf(member, all), epoch ?? "-", roundTripMs === null ? "-" : `${roundTripMs.toFixed(0)} ms`, apiUrl];
+}
+
+/** Scripts parse these columns, so their values must not change. */
+function pipedRow(member: Health): Row {
   const { id, name, apiUrl, epoch, roundTripMs } = member;
   const ready = member.reachable ? (member.ready ? "yes" : "no") : member.refuses ? "refuses" : "unreachable";
   return [id, name, member.status, ready, epoch ?? "-", roundTripMs === null ? "-" : roundTripMs.toFixed(0), apiUrl];

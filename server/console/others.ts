@@ -33,6 +33,8 @@ export type OwnView = {
   readonly process: string;
   readonly status: string;
   readonly epoch: number;
+  /** The voters of the newest epoch that it knows. Older builds do not report them. */
+  readonly voters?: readonly number[];
   /** Why the datacenter cannot serve; empty when it can. */
   readonly problems: readonly string[];
   readonly peers: readonly {

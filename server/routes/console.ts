@@ -84,6 +84,7 @@ export async function ownView(
     process: processName,
     status: report.status,
     epoch: report.epoch,
+    voters: report.voters,
     problems: [...report.problems, ...deps.readyProblems()],
     settingsProblems: (await deps.settingsProblems?.()) ?? [],
     peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({ id, reachable, roundTripMs, lag })),

@@ -173,18 +173,18 @@ function checkExposure(settings: Settings, problems: string[]): void {
   const peers = reachable("peer", settings.peerListen, settings.peerUrl);
   if (peers !== null && settings.peerSecrets.length === 0) {
     problems.push(
-      `${peers} can be reached from other machines: set EPOXY_PEER_SECRET (the same in every datacenter), keep where it listens and its URL on 127.0.0.1, or say --insecure`,
+      `${peers} can be reached from other machines: set EPOXY_PEER_SECRET (the same in every datacenter), keep where it listens and its URL on 127.0.0.1, or pass --insecure`,
     );
   }
   const api = reachable("api", settings.apiListen, settings.apiUrl);
   if (api !== null && settings.tokens.length === 0) {
     problems.push(
-      `${api} can be reached from other machines: set EPOXY_ADMIN_TOKEN (and EPOXY_WRITE_TOKEN, EPOXY_READ_TOKEN), keep where it listens and its URL on 127.0.0.1, or say --insecure`,
+      `${api} can be reached from other machines: set EPOXY_ADMIN_TOKEN (and EPOXY_WRITE_TOKEN, EPOXY_READ_TOKEN), keep where it listens and its URL on 127.0.0.1, or pass --insecure`,
     );
   }
   if (settings.metricsListen !== null && !isLoopback(settings.metricsListen.host) && settings.tokens.length === 0) {
     problems.push(
-      `metrics-listen ${settings.metricsListen.host} can be reached from other machines: set EPOXY_READ_TOKEN, listen on 127.0.0.1, or say --insecure`,
+      `metrics-listen ${settings.metricsListen.host} can be reached from other machines: set EPOXY_READ_TOKEN, listen on 127.0.0.1, or pass --insecure`,
     );
   }
 }

@@ -85,7 +85,7 @@ describe("cluster commands", () => {
     const [tokyo, kyoto] = await Promise.all([remove("tokyo"), remove("kyoto")]);
     assert.equal(tokyo.code, 2);
     assert.match(tokyo.stderr, /tokyo is still being added, and has no id yet: health check \(http:\/\/10\.4\.0\.1:7110 is unreachable/);
-    assert.match(tokyo.stderr, /epoxy members add tokyo --peer URL --api URL\. .*: epoxy members cancel/);
+    assert.match(tokyo.stderr, /epoxy members add tokyo --peer-url URL --api-url URL\. .*: epoxy members cancel/);
     assert.match(kyoto.stderr, /there is no datacenter "kyoto"; there are 1 \(dc-1, active\)/);
     assert.equal(stub.seen.filter(({ method }) => method !== "GET").length, 0);
   });
@@ -103,7 +103,7 @@ describe("cluster commands", () => {
     assert.match(ran.stderr, /no datacenter answers just now/);
     assert.match(
       ran.stderr,
-      /\nthis change is done; another one is checking: osaka: health check\nThe removed datacenter still has the peers' secret/,
+      /\nthis change is done; adding osaka: waiting for it to respond\nThe removed datacenter still has the peers' secret/,
     );
   });
 
@@ -161,7 +161,8 @@ describe("cluster commands", () => {
     const stub: Stub = await startStub(({ url: path }) => (path === "/readyz" ? ready(2) : second(stub.url)));
     t.after(() => stub.close());
     const { stdout } = await runCli(["doctor", "--api", stub.url]);
-    assert.match(stdout, /^Redis was not checked: .* EPOXY_REDIS /m);
+    assert.match(stdout, /^ok\tRedis\tno problem reported by dc-2$/m);
+    assert.match(stdout, /^Temporal was not checked: give --temporal /m);
     assert.match(stdout, /^datacenter 1 .*lost for good: epoxy --api URL members takeover .*, then epoxy members replace 1 … /m);
     assert.match(stdout, /^datacenter 3 .*lost for good: epoxy members replace 3 … /m);
   });
@@ -174,12 +175,13 @@ describe("cluster commands", () => {
     );
     t.after(() => stub.close());
     const { stdout } = await runCli(["doctor", "--api", stub.url]);
+    assert.match(stdout, /^Redis was not checked: .* EPOXY_REDIS /m);
     assert.doesNotMatch(stdout, /takeover|members (replace|remove)|writes still work/);
     for (const id of [1, 3])
       assert.match(stdout, new RegExp(`^datacenter ${id} .*: start its servers, .*recovery\\.md, "A majority is lost for good"$`, "m"));
     const status = await runCli(["status", "--api", stub.url]);
     assert.equal(status.code, 4);
-    assert.match(status.stderr, /some cannot be asked from here\. If those are down, there is no quorum/);
+    assert.match(status.stderr, /if dc-1 and dc-3 are down, writes have stopped: start dc-1 or dc-3$/m);
   });
 
   test("doctor knows a disk that was emptied by what the others say of it", async (t) => {
@@ -277,7 +279,7 @@ describe("cluster commands", () => {
     const ran = await runCli(["status", "--api", url]);
     assert.equal(ran.code, 0, ran.stderr);
     assert.match(ran.stderr, /dc-2: it is in another cluster of this name \(d\)/);
-    assert.match(ran.stderr, /1 of 3 voters ready/);
+    assert.match(ran.stderr, /^dc-3 is unreachable from here, dc-2 is not ready; dc-1 still reports a quorum$/m);
   });
 
   test("status tells who does not answer, and whether a quorum does", async (t) => {

@@ -10,10 +10,10 @@ describe("completion", () => {
   const cases: readonly { readonly words: readonly string[]; readonly offers: readonly string[]; readonly not?: string }[] = [
     { words: ["epoxy", "ba"], offers: ["backup"] },
     { words: ["epoxy", "members", ""], offers: ["add", "remove", "takeover"], not: "put" },
-    { words: ["epoxy", "members", "add", "--p"], offers: ["--peer"] },
+    { words: ["epoxy", "members", "add", "--p"], offers: ["--peer-url"] },
     { words: ["epoxy", "get", "key", "--re"], offers: ["--read"] },
     { words: ["epoxy", "members", "remove", ""], offers: ["paris", "tokyo"], not: "active" },
-    { words: ["epoxy", "members", "replace", "--p"], offers: ["--peer"], not: "paris" },
+    { words: ["epoxy", "members", "replace", "--p"], offers: ["--peer-url"], not: "paris" },
   ];
   /** In place of the command, which the scripts ask for the datacenters. */
   const members = "epoxy() { [ \"$1 $2\" = 'members list' ] && printf '1\\tparis\\tactive\\n2\\ttokyo\\tactive\\n'; }";

@@ -17,7 +17,7 @@ test("a cluster forgets deleted keys only after somebody has said yes to what pr
   await until("it is counted", () => cluster.replica(1).report().deletedKeys?.count === 1);
   assert.match(
     (await run("doctor")).stdout,
-    /^ok\tdeleted keys\t1 when .*, some 0\.0 MB of Redis, for ever, .*`epoxy members forget-deleted`$/m,
+    /^ok\tdeleted keys\t1 \(about 0\.0 MB of tombstones in Redis\); `epoxy members forget-deleted` explains how/m,
   );
 
   const asked = await run("members", "forget-deleted");
@@ -29,7 +29,7 @@ test("a cluster forgets deleted keys only after somebody has said yes to what pr
   const begun = await run("members", "forget-deleted", "--yes");
   assert.equal(begun.code, 0, begun.stderr);
   assert.deepEqual([cluster.replica(1).report().forgetting, cluster.replica(1).report().epoch], [true, epoch + 1]);
-  assert.match((await run("doctor")).stdout, /^ok\tdeleted keys\t.*, each for a day or two$/m);
+  assert.match((await run("doctor")).stdout, /^ok\tdeleted keys\t.*; each is purged after a day or two$/m);
   for (const again of [["--yes"], []])
     assert.match((await run("members", "forget-deleted", ...again)).stdout, /^This cluster forgets deleted keys already\.$/m);
   await cluster.propose(1, set("l", "x"));

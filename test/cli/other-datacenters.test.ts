@@ -2,12 +2,14 @@
  * What is shown of datacenters that the user did not name: all of it, and no token goes to them. Anyone who can send signals in Temporal can
  * change their addresses.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
+import { eventually, patienceMs } from "../support/api.ts";
 import { set } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
-import { runCli, startStub } from "./api-stub.ts";
+import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
 type Overview = { readonly datacenters: readonly { readonly own: { readonly id: number } | null; readonly error: string | null }[] };
 const env = { EPOXY_TOKEN: adminToken };
@@ -104,4 +106,19 @@ test("a server with an older build, which asks no others: the command asks them,
   const { stdout } = await runCli(["instance", instance, "--api", older.url, "--api", first], { env });
   assert.match(stdout, /^1\tdc-1\texecuted\t/m);
   assert.match(stdout, /^2\tdc-2\tit needs a token, .* add --api http:/m);
+});
+
+test("status --check follows real replicas as they fail one after the other", async (t) => {
+  const { cluster, places } = await servedCluster(t);
+  const check = (url = places[0].apiUrl) => runCli(["status", "--check", "--api", url], { env });
+  const gone = await freeUrl();
+  const fail = async (site: 2 | 3, summary: string) => {
+    cluster.isolate(site);
+    Object.assign(places[site - 1] as object, { apiUrl: gone, peerUrl: gone });
+    await eventually(summary, patienceMs, async () => (await check()).stdout === `${summary}\n`);
+    return (await check()).code;
+  };
+  assert.equal(await fail(3, "dc-3 is down; one more failure stops writes"), 3);
+  assert.equal(await fail(2, "dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3"), 4);
+  assert.equal((await check(gone)).code, 4);
 });

@@ -46,7 +46,7 @@ describe("typing errors", () => {
     { args: ["gte", "k"], suggests: /Did you mean get\?/ },
     { args: ["set", "k", "v"], suggests: /^error: unknown command 'set'\n\(Did you mean put\?\)\n\(epoxy --help explains\)$/m },
     { args: ["constructor"], suggests: /^error: unknown command 'constructor'\n\(epoxy/ },
-    { args: ["member", "add"], suggests: /Did you mean members\?/ },
+    { args: ["membres", "add"], suggests: /Did you mean members\?/ },
     { args: ["get", "k", "--jsno"], suggests: /Did you mean --json\?/ },
     { args: ["members", "remov", "3"], suggests: /Did you mean remove\?/ },
   ];

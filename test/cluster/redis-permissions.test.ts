@@ -54,6 +54,8 @@ describe("a Redis ACL without the lease prefix", () => {
     assert.match(stdout, /^BAD\tdatacenter 2 \(dc-2\) Redis\tThe Redis user epoxy lacks ~l:\*/m);
     assert.match(stdout, /^BAD\tRedis\tThe Redis user epoxy lacks ~l:\*/m);
     assert.match(stdout, /run 'ACL SETUSER epoxy ~l:\*', then 'ACL SAVE'/);
+    const status = await runCli(["status", "--check", "--api", viewOf(1).api]);
+    assert.deepEqual([status.code, /dc-2.* an incomplete Redis ACL/.test(status.stdout)], [3, true], status.stdout);
   });
 
   test("lease requests are refused before they are proposed, also at a datacenter whose own ACL is current", async (t) => {

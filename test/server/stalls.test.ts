@@ -57,7 +57,7 @@ test("a committed instance that Redis refuses to execute, and the frozen epoch b
   const [doctor, status] = await Promise.all([runCli(["doctor", "--api", url]), runCli(["status", "--api", url])]);
   assert.match(
     doctor.stdout,
-    /^BAD\tdatacenter 3 \(dc-3\) execution\tinstance 1\.\d+ is committed, but has not executed for \d+ s: Redis /m,
+    /^BAD\tdatacenter 3 \(dc-3\) execution\tlog entry 1\.\d+ is committed, but has not executed for \d+ s: Redis /m,
   );
   assert.match(
     doctor.stdout,

@@ -1,0 +1,72 @@
+import type { Connection } from "@temporalio/client";
+import { createDurabilityCheck } from "../../proposals/store/durability.ts";
+import { createMaxmemoryCheck } from "../../proposals/store/maxmemory.ts";
+import { checkPermissions } from "../../proposals/store/permissions.ts";
+import { askAsDefaultUser, askRedis } from "../../proposals/store/redis-probe.ts";
+import { explain } from "../../proposals/store/redis-trouble.ts";
+import { parseRedisUrl } from "../../proposals/store/redis-url.ts";
+import { type Finding, failure, finding } from "../finding.ts";
+
+export async function checkRedis(url: string): Promise<Finding[]> {
+  // The same check as in the server, which does not vote if it finds a problem.
+  const ask = (...command: string[]) => askRedis(url, [command]).then(([answer]) => answer);
+  try {
+    await ask("PING");
+    const problems = await createDurabilityCheck((commands) => askAsDefaultUser(url, commands))(ask);
+    const full = await createMaxmemoryCheck()(ask);
+    if (full !== null) problems.push(full);
+    const missing = await checkPermissions(parseRedisUrl(url).username, ask, (commands) => askAsDefaultUser(url, commands));
+    problems.push(...missing.map(({ text }) => text));
+    if (problems.length === 0) return [finding("Redis", true, "keeps what it acknowledges", "")];
+    return problems.map((problem) => failure("Redis", problem));
+  } catch (error) {
+    const { what, cure } = explain(error);
+    return [finding("Redis", false, what, cure)];
+  }
+}
+
+const temporalPatienceMs = 5_000;
+
+export async function checkTemporal(address: string, givenNamespace: string | null): Promise<Finding[]> {
+  const { Connection } = await import("@temporalio/client");
+  // The same connection as in the server, with TLS or a key if Temporal's own settings have them.
+  const { connectionSettings, temporalTrouble } = await import("../../server/temporal/connection.ts");
+  let namespace = givenNamespace ?? "default";
+  try {
+    const settings = connectionSettings({ address, namespace: givenNamespace });
+    namespace = settings.namespace;
+    // Without the client's own retries, which would hide the error behind a deadline.
+    const connection = Connection.lazy({ ...settings.connection, interceptors: [] });
+    try {
+      const { serverVersion } = await connection.withDeadline(Date.now() + temporalPatienceMs, () =>
+        connection.workflowService.getSystemInfo({}),
+      );
+      return [finding("Temporal", true, `server ${serverVersion}`, ""), await checkSearchAttributes(connection, namespace)];
+    } finally {
+      await connection.close();
+    }
+  } catch (error) {
+    return [
+      finding(
+        "Temporal",
+        false,
+        temporalTrouble(error, address),
+        `start Temporal at ${address}, or correct the address or the namespace ${namespace}. Reads and writes work without it, changes of the members do not`,
+      ),
+    ];
+  }
+}
+
+async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {
+  const { missingSearchAttributes, searchAttributesWanted } = await import("../../server/temporal/search-attributes.ts");
+  const missing = await missingSearchAttributes(connection, namespace);
+  const check = "Temporal search attributes";
+  const needed = `members cannot be changed without these in namespace ${namespace}: ${searchAttributesWanted}`;
+  if (missing === null) return finding(check, true, `could not be checked; ${needed}`, "");
+  return finding(
+    check,
+    missing.length === 0,
+    missing.length === 0 ? "all there" : `missing ${missing.join(", ")}`,
+    `create them: ${needed}`,
+  );
+}

@@ -1,0 +1,14 @@
+/** One result of `epoxy doctor`. */
+
+/** `mend` says how to solve the problem. null: there is none. The JSON output has these names. */
+export type Finding = { readonly check: string; readonly ok: boolean; readonly found: string; readonly mend: string | null };
+
+export function finding(check: string, ok: boolean, found: string, cure: string): Finding {
+  return { check, ok, found, mend: ok ? null : cure };
+}
+
+/** @param problem in the form "what is wrong: what to do" */
+export function failure(check: string, problem: string): Finding {
+  const [found = "", ...cure] = problem.split(": ");
+  return finding(check, false, found, cure.join(": "));
+}

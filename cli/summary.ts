@@ -1,0 +1,96 @@
+/** The one line of `status` and `doctor` that says what is wrong with the cluster, and what that means for writes. */
+import { type Condition, conditionOf } from "./condition.ts";
+import type { Health } from "./health.ts";
+
+/** `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to accept writes. */
+export type Summary = { readonly state: "healthy" | "degraded" | "unavailable"; readonly text: string };
+
+type Classified = Health & { readonly condition: Condition };
+type Effect = { readonly writable: boolean; readonly text: string };
+
+/** The conditions of a voter that takes part in a quorum. */
+const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
+
+export function summarize(health: readonly Health[]): Summary {
+  if (health.length === 0) return { state: "unavailable", text: "this datacenter is in no cluster: choose another one with --api URL" };
+  const members = health.map((member) => ({ ...member, condition: conditionOf(member, health) }));
+  const voters = members.filter(({ votes }) => votes);
+  const faults = faultsOf(
+    members,
+    voters.some(({ condition }) => VOTING.includes(condition)),
+  );
+  const { writable, text } = effectOnWrites(voters);
+  const allReady = voters.length === 1 ? "the only voter is ready" : `all ${voters.length} voters are ready`;
+  const cause = faults.length > 0 ? [faults.join(", ")] : writable ? [allReady] : [];
+  return { state: writable ? (faults.length > 0 ? "degraded" : "healthy") : "unavailable", text: [...cause, text].join("; ") };
+}
+
+/** @param hasQuorum without a quorum, `no quorum` is the effect of other faults, and is not listed as one */
+function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] {
+  const fault = (applies: (member: Classified) => boolean, singular: string, plural: string) => {
+    const names = members.filter(applies).map(({ name, votes }) => (votes ? name : `${name} (not a voter)`));
+    return names.length === 0 ? [] : [`${listed(names, "and")} ${names.length === 1 ? singular : plural}`];
+  };
+  const is = (wanted: Condition, text: string = wanted) => fault(({ condition }) => condition === wanted, `is ${text}`, `are ${text}`);
+  const has = (applies: (member: Classified) => boolean, text: string) => fault(applies, `has ${text}`, `have ${text}`);
+  const isUp = ({ condition }: Classified) => VOTING.includes(condition);
+  // Peers that are down or cut off are already listed. This finds a broken link between two working datacenters.
+  const missesPeer = ({ hears }: Classified) => members.some((peer) => peer.votes && isUp(peer) && hears?.silent.includes(peer.id));
+  return [
+    ...is("down"),
+    ...is("unreachable", "unreachable from here"),
+    ...is("not ready"),
+    ...(hasQuorum ? is("no quorum", "cut off from the other voters") : []),
+    ...is("catching up"),
+    ...is("API unreachable", "up but unreachable from here"),
+    ...has((member) => member.votes && isUp(member) && missesPeer(member), "lost contact with a voter"),
+    ...has(({ stalls }) => stalls.some(({ kind }) => kind === "execution"), "stalled execution"),
+    ...has(isFrozen, "a frozen epoch"),
+    ...has(({ warnings = [] }) => warnings.length > 0, "an incomplete Redis ACL"),
+    ...has(({ settingsProblems = [] }) => settingsProblems.length > 0, "invalid settings"),
+  ];
+}
+
+function effectOnWrites(voters: readonly Classified[]): Effect {
+  const having = (...conditions: readonly Condition[]) => voters.filter(({ condition }) => conditions.includes(condition));
+  const stopped = (remedy: string) => ({ writable: false, text: `writes have stopped: ${remedy}` });
+  const majority = Math.floor(voters.length / 2) + 1;
+  const voting = having(...VOTING);
+  const unknown = having("unreachable");
+  // If no voter has a quorum, those that wait for one will vote as soon as enough others are back.
+  const usable = voting.length > 0 ? voting : having("no quorum");
+  const failed = voters.filter((voter) => !usable.includes(voter) && !unknown.includes(voter));
+  const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
+  if (voters.length === 0) return { writable: false, text: "no voter is known here: choose another datacenter with --api URL" };
+  if (usable.length + unknown.length < majority) return stopped(recovery([...failed, ...unknown], majority - usable.length));
+  if (voting.length === 0) {
+    if (usable.length >= majority) return stopped("the voters cannot reach each other, so check the network between them");
+    return { writable: false, text: `${ifDown}writes have stopped: ${recovery([...failed, ...unknown], majority - usable.length)}` };
+  }
+  if (voting.every(isFrozen)) return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
+  const spare = voting.length - majority;
+  if (spare < 0) return { writable: true, text: `${voting[0]?.name} still reports a quorum` };
+  const more = voting.length < voters.length ? " more" : "";
+  if (spare === 0) return { writable: true, text: `${ifDown}one${more} failure stops writes` };
+  return { writable: true, text: `${ifDown}writes survive ${spare}${more} ${spare === 1 ? "failure" : "failures"}` };
+}
+
+/** What brings back a majority: "start dc-2 or dc-3", "repair 2 of dc-3, dc-4 and dc-5". */
+function recovery(failed: readonly Classified[], needed: number): string {
+  const verb = failed.every(({ condition }) => condition === "down" || condition === "unreachable") ? "start" : "repair";
+  const names = failed.map(nameOf);
+  if (needed === 1) return `${verb} ${listed(names, "or")}`;
+  return `${verb} ${needed < names.length ? `${needed} of ` : ""}${listed(names, "and")}`;
+}
+
+function isFrozen({ stalls }: Health): boolean {
+  return stalls.some(({ kind }) => kind === "epoch");
+}
+
+function nameOf({ name }: Health): string {
+  return name;
+}
+
+function listed(names: readonly string[], conjunction: "and" | "or"): string {
+  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} ${conjunction} ${names.at(-1)}`;
+}

@@ -1,0 +1,144 @@
+/** The summary of `status` and `doctor` for clusters of every shape. The servers are stubs, because most of these states are transient. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { runCli, startStub } from "./api-stub.ts";
+
+type Datacenter = {
+  /** As in the list of members. Default: active. */
+  readonly listed?: "learning" | "joining" | "leaving";
+  /** Only for a leaving member. */
+  readonly votes?: boolean;
+  readonly isDown?: boolean;
+  readonly apiIsDown?: boolean;
+  readonly problems?: readonly string[];
+  readonly warnings?: readonly string[];
+  readonly silent?: readonly number[];
+  readonly own?: object;
+};
+
+const up: Datacenter = {};
+const down: Datacenter = { isDown: true };
+const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"] };
+const learner: Datacenter = { listed: "learning", problems: ["this replica is learning: it does not vote yet"] };
+const full: Datacenter = { problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"] };
+const frozen: Datacenter = { own: { frozenEpoch: { epoch: 4, sinceMs: 20_000, cause: null } } };
+const noServices = { EPOXY_REDIS: "", REDIS_URL: "", EPOXY_TEMPORAL: "", TEMPORAL_ADDRESS: "" };
+const settled = { generation: 3, phase: "settled", since: 1, detail: "" };
+
+/** Returns a function that runs a command against the first datacenter. */
+async function serve(t: TestContext, datacenters: readonly Datacenter[], more: object = {}, isTerminal = false) {
+  const all = datacenters.map((each, i) => {
+    const votes = each.votes ?? each.listed === undefined;
+    return { ...each, id: i + 1, votes, status: votes ? "active" : "learning", problems: each.problems ?? [] };
+  });
+  const voters = all.filter(({ votes }) => votes).map(({ id }) => id);
+  const overview = all.map(({ id, isDown, status, problems, silent = [], own }) => {
+    const peers = all
+      .filter((peer) => peer.id !== id)
+      .map((peer) => ({ id: peer.id, reachable: !peer.isDown && !silent.includes(peer.id) }));
+    return isDown
+      ? { id, own: null, error: "ECONNREFUSED" }
+      : { id, own: { status, epoch: 4, problems, peers, voters, ...own }, error: null };
+  });
+  const replicas: object[] = [];
+  const cluster = { clusterId: "c", name: "c", epoch: 4, coordinator: 1, replica: { id: 1, status: "active" }, reconfiguration: settled };
+  const urls: string[] = [];
+  for (const { id, listed = "active", status, problems: reasons, warnings, isDown, apiIsDown } of all) {
+    const stub = await startStub(({ url }) => {
+      if (isDown || apiIsDown) return "reset";
+      if (url === "/console/overview") return { status: 200, body: { datacenters: overview } };
+      if (url !== "/readyz") return { status: 200, body: { ...cluster, replicas, ...more } };
+      if (reasons.length === 0) return { status: 200, body: { ready: true, id, status, epoch: 4, warnings } };
+      return { status: 503, body: { error: { code: "notReady", reasons }, ready: false, reasons, id, status, epoch: 4 } };
+    });
+    t.after(() => stub.close());
+    urls.push(stub.url);
+    replicas.push({ id, name: `dc-${id}`, status: listed, peerUrl: `http://127.0.0.1:${id}`, apiUrl: stub.url });
+  }
+  return (...args: string[]) => runCli(args, { env: { ...noServices, EPOXY_API: urls[0] as string }, isTerminal });
+}
+
+const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
+  [[up], 0, "the only voter is ready; one failure stops writes"],
+  [[up, up], 0, "all 2 voters are ready; one failure stops writes"],
+  [[up, up, up, learner], 0, "all 3 voters are ready; writes survive 1 failure"],
+  [[up, up, up, up, up], 0, "all 5 voters are ready; writes survive 2 failures"],
+  [[up, up, down], 3, "dc-3 is down; one more failure stops writes"],
+  [[up, up, up, down], 3, "dc-4 is down; one more failure stops writes"],
+  [[up, up, up, up, down], 3, "dc-5 is down; writes survive 1 more failure"],
+  [[up, up, up, { ...learner, ...down }], 3, "dc-4 (not a voter) is down; writes survive 1 failure"],
+  [[alone, down], 4, "dc-2 is down; writes have stopped: start dc-2"],
+  [[alone, down, down, learner], 4, "dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3"],
+  [[alone, alone, down, down], 4, "dc-3 and dc-4 are down; writes have stopped: start dc-3 or dc-4"],
+  [[alone, down, down, down], 4, "dc-2, dc-3 and dc-4 are down; writes have stopped: start 2 of dc-2, dc-3 and dc-4"],
+  [[alone, alone, alone], 4, "writes have stopped: the voters cannot reach each other, so check the network between them"],
+  [[up, up, alone], 3, "dc-3 is cut off from the other voters; one more failure stops writes"],
+  [[up, { silent: [3] }, { silent: [2] }], 3, "dc-2 and dc-3 have lost contact with a voter; writes survive 1 failure"],
+  [[up, up, { apiIsDown: true }], 3, "dc-3 is up but unreachable from here; writes survive 1 failure"],
+  [[up, full, down], 4, "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3"],
+  [[up, up, { problems: ["it has yet to execute 9 instances"] }], 3, "dc-3 is catching up; writes survive 1 failure"],
+  [[up, up, { listed: "leaving", votes: true }], 0, "all 3 voters are ready; writes survive 1 failure"],
+  [[up, up, { ...down, listed: "leaving", votes: true }, up], 3, "dc-3 is down; one more failure stops writes"],
+  [[up, up, { ...down, listed: "leaving", votes: false }, up], 3, "dc-3 (not a voter) is down; writes survive 1 failure"],
+  [[up, { warnings: ["lacks ~l:*: add it"] }, up], 3, "dc-2 has an incomplete Redis ACL; writes survive 1 failure"],
+  [[frozen], 4, "dc-1 has a frozen epoch; writes have stopped: the change of voters is stuck, and `epoxy doctor` gives the cause"],
+];
+for (const [datacenters, code, summary] of cases) {
+  test(`status --check of ${datacenters.length} datacenters: ${summary}`, async (t) => {
+    const run = await serve(t, datacenters);
+    assert.deepEqual(await run("status", "--check"), { code, stdout: `${summary}\n`, stderr: "" });
+  });
+}
+
+test("with one voter down, status keeps its exit code and piped columns, and doctor has one finding", async (t) => {
+  // The dead datacenter has the coordinator, so the state of changes is unknown too.
+  const run = await serve(t, [up, up, down], { coordinator: 3, reconfiguration: null });
+  const summary = "dc-3 is down; one more failure stops writes";
+  const status = await run("status");
+  assert.equal(status.code, 0);
+  assert.match(status.stdout, /^1\tdc-1\tactive\tyes\t4\t\d+\thttp\S+\n2\t.*\n3\tdc-3\tactive\tunreachable\t-\t-\thttp\S+\n$/);
+  assert.match(status.stderr, /coordinator: dc-3$/m);
+  assert.ok(status.stderr.endsWith(`\n${summary}\n`), status.stderr);
+  const json = JSON.parse((await run("status", "--json")).stdout);
+  assert.deepEqual([json.quorum, json.state, json.summary, json.replicas[2].health], [true, "degraded", summary, "down"]);
+  const doctor = await run("doctor");
+  assert.equal(doctor.code, 1);
+  assert.equal(doctor.stdout.match(/^BAD/gm)?.length, 1, doctor.stdout);
+  assert.match(doctor.stdout, /^BAD\tdatacenter 3 \(dc-3\)\tdc-3 is down: /m);
+  assert.ok(doctor.stdout.endsWith(`\n${summary}\n`), doctor.stdout);
+});
+
+test("doctor does not blame the voter that waits for a majority", async (t) => {
+  const { stdout } = await (await serve(t, [alone, down]))("doctor");
+  assert.deepEqual(stdout.match(/^BAD\t[^\t]*/gm), ["BAD\tdatacenter 2 (dc-2)"]);
+});
+
+test("doctor reports Redis and Temporal from what the servers know", async (t) => {
+  const { stdout, code } = await (await serve(t, [up, up, up], { deletedKeys: { count: 0, bytes: 0 } }))("doctor");
+  assert.equal(code, 0, stdout);
+  assert.match(stdout, /^ok\tdeleted keys\t0$/m);
+  assert.match(stdout, /^ok\tRedis\tno problem reported by dc-1, dc-2, dc-3\nok\tTemporal\truns the coordinator in dc-1$/m);
+  assert.doesNotMatch(stdout, /not checked/);
+  assert.match(stdout, /\nno problems found; all 3 voters are ready; writes survive 1 failure\n$/);
+});
+
+test("status shows a missing ACL rule, a stalled execution and the change in progress", async (t) => {
+  const stalled = { own: { unexecuted: { instance: "1.7", sinceMs: 12_000, cause: "Redis refuses" } } };
+  const reconfiguration = { ...settled, phase: "learning", detail: "dc-4: learning, 9 instances behind" };
+  const run = await serve(t, [stalled, { warnings: ["The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'"] }, up, learner], {
+    reconfiguration,
+  });
+  assert.deepEqual((await run("status")).stderr.trimEnd().split("\n"), [
+    "dc-1: log entry 1.7 is committed, but has not executed for 12 s: Redis refuses",
+    "dc-2: The Redis user epoxy lacks ~l:*: run 'ACL SETUSER'",
+    "cluster: c, epoch: 4, coordinator: dc-1",
+    "adding dc-4: copying data, 9 log entries behind",
+    "dc-1 has stalled execution, dc-2 has an incomplete Redis ACL; writes survive 1 failure",
+  ]);
+});
+
+test("on a terminal, status shows each datacenter's role and health", async (t) => {
+  const { stdout } = await (await serve(t, [up, up, down, learner], {}, true))("status");
+  assert.match(stdout, /^ID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /);
+  assert.match(stdout, /^3 +dc-3 +voter +down .*\n4 +dc-4 +learner +ready /m);
+});
