@@ -193,7 +193,7 @@ describe("names and sizes", () => {
       vague.map(({ path }) => path),
       [],
     );
-    const odd = sources.filter(({ path }) => !/^[a-z0-9]+(-[a-z0-9]+)*(\.test|\.d)?\.m?ts$/.test(posix.basename(path)));
+    const odd = sources.filter(({ path }) => !/^[a-z0-9]+(-[a-z0-9]+)*((\.slow)?\.test|\.d)?\.m?ts$/.test(posix.basename(path)));
     assert.deepEqual(
       odd.map(({ path }) => path),
       [],
