@@ -1,9 +1,18 @@
 /** The table of all metrics. The `Meter` takes only these names, and counts measurements under other names. */
-import { collectDefaultMetrics, Gauge, Registry } from "prom-client";
+import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import { RECORD_KINDS } from "../../protocol/wire/records.ts";
-import { createMeasure, type Measure, type Row } from "./series.ts";
+
+type Labels = Readonly<Record<string, string>>;
+type Row = { readonly help: string; readonly labels: readonly string[] } & (
+  | {
+      readonly type: "counter";
+      /** Label values that exist from the start, at 0. Prometheus sees no increase when a series begins at 1. */
+      readonly known?: readonly Labels[];
+    }
+  | { readonly type: "histogram"; readonly buckets: readonly number[] }
+);
 
 /** Bounds in seconds, from a round trip inside a rack to the longest timeout of a request. */
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 0.75, 1, 2, 5, 10, 30, 60];
@@ -119,23 +128,39 @@ export type Metrics = { readonly meter: Meter; readonly registry: Registry };
 export function createMetrics(report: () => ReplicaReport | null, storeTakesWrites: () => boolean = () => true): Metrics {
   const registry = new Registry();
   collectDefaultMetrics({ register: registry });
-  const measures = { counter: new Map<string, Measure>(), histogram: new Map<string, Measure>() };
-  for (const [name, row] of Object.entries(METRICS) as [string, Row][]) {
-    const measure = createMeasure(name, row);
-    measures[row.type].set(name, measure);
-    registry.registerMetric(measure.shown);
-  }
+  const recorders = { counter: new Map<string, Recorder>(), histogram: new Map<string, Recorder>() };
+  for (const [name, row] of Object.entries<Row>(METRICS)) recorders[row.type].set(name, register(registry, name, row));
   registerGauges(registry, report, storeTakesWrites);
 
   /** A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail. */
-  const add = (type: Row["type"], name: string, labels: Readonly<Record<string, string>>, value: number) => {
-    if (measures[type].get(name)?.add(labels, value) !== true) measures.counter.get("epoxy_meter_unknown_total")?.add({ name }, 1);
+  const add = (type: Row["type"], name: string, labels: Labels, value: number) => {
+    const recorder = recorders[type].get(name);
+    if (recorder !== undefined && hasExactly(labels, recorder.labels) && value >= 0 && value < Infinity) recorder.record(labels, value);
+    else recorders.counter.get("epoxy_meter_unknown_total")?.record({ name }, 1);
   };
   const meter: Meter = {
     count: (name, labels = NO_LABELS, by = 1) => add("counter", name, labels, by),
     observe: (name, value, labels = NO_LABELS) => add("histogram", name, labels, value),
   };
   return { meter, registry };
+}
+
+type Recorder = { readonly labels: readonly string[]; record(labels: Labels, value: number): void };
+
+function register(registry: Registry, name: string, row: Row): Recorder {
+  const config = { name, help: row.help, labelNames: row.labels, registers: [registry] };
+  if (row.type === "histogram") {
+    const histogram = new Histogram({ ...config, buckets: [...row.buckets] });
+    return { labels: row.labels, record: (labels, value) => histogram.observe(labels, value) };
+  }
+  const counter = new Counter(config);
+  for (const labels of row.known ?? []) counter.inc(labels, 0);
+  return { labels: row.labels, record: (labels, value) => counter.inc(labels, value) };
+}
+
+/** prom-client throws on an unknown label, and starts a separate series when one is missing. */
+function hasExactly(labels: Labels, names: readonly string[]): boolean {
+  return Object.keys(labels).length === names.length && names.every((name) => labels[name] !== undefined);
 }
 
 /** @param temporalIsReachable called when the metrics are scraped */

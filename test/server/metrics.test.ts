@@ -46,6 +46,8 @@ test("a histogram is shown as Prometheus has it; what is not in the table is cou
   meter.count("epoxy_commits_total", { path: "fast" }, 3);
   meter.count("epoxy_commits_total", { path: "fast", more: "x" });
   meter.count("epoxy_commits_total", { pith: "fast" });
+  meter.count("epoxy_commits_total");
+  meter.count("epoxy_commits_total", { path: "fast" }, -1);
   meter.observe("epoxy_commits_total", 1, { path: "fast" });
   meter.count("epoxy_recoveries_total", {}, Number.NaN);
   meter.count("epoxy_no_such_thing");
@@ -59,7 +61,8 @@ test("a histogram is shown as Prometheus has it; what is not in the table is cou
     'epoxy_http_request_seconds_count{method="PUT",route="r"} 3',
     'epoxy_commits_total{path="fast"} 3',
     "epoxy_recoveries_total 0",
-    'epoxy_meter_unknown_total{name="epoxy_commits_total"} 3',
+    "epoxy_batch_entries_count 0",
+    'epoxy_meter_unknown_total{name="epoxy_commits_total"} 5',
     'epoxy_meter_unknown_total{name="epoxy_recoveries_total"} 1',
     'epoxy_meter_unknown_total{name="epoxy_no_such_thing"} 1',
   ])
