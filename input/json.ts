@@ -1,6 +1,8 @@
 /**
  * Parses JSON that people write. An error names the place and the usual cause. The errors of `JSON.parse` quote the text, or have no place.
  */
+import { createRequire } from "node:module";
+import type { JSONVisitor } from "jsonc-parser";
 import { InputError, placeOf } from "./input-error.ts";
 
 /** @param line the number of the first line, for messages. @throws InputError */
@@ -13,16 +15,12 @@ export function parseJson(text: string, line = 1): unknown {
 }
 
 type Fault = { readonly at: number; readonly why: string };
-/**
- * A token's `kind` is its character, or `s` for a string, `v` for a number or word, `$` for the end of the text, `?` for anything unknown.
- */
-type Token = { readonly kind: string; readonly end: number };
 
-/** The kinds of tokens that are allowed in each state. The states `}` and `]` follow an entry of an object or a list. */
-const ALLOWED = { value: "{[sv", object: "s}", array: "{[sv]", name: "s", colon: ":", "}": ",}", "]": ",]", end: "$" } as const;
+/** The parser recurses, so its depth must be bounded. */
+const DEPTH_MAX = 500;
+/** What is expected in each state. The states `}` and `]` follow an entry of an object or a list. */
 const MISSING = {
   value: 'a value must stand here: text in "…", a number, true, false, null, {…} or […]',
-  object: 'a name in "…" must stand here',
   array: 'a value or "]" must stand here',
   name: 'a name in "…" must stand here',
   colon: "a colon is missing",
@@ -30,6 +28,7 @@ const MISSING = {
   "]": 'a comma or "]" is missing',
   end: "there is more text after the end",
 } as const;
+const STRING_ERRORS = /^(UnexpectedEndOfString|InvalidUnicode|InvalidEscapeCharacter|InvalidCharacter)$/;
 const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/\/[/*]|#/y, "JSON has no comments"],
   [/```/y, "the fence around it (```) belongs to the page it was copied from"],
@@ -45,31 +44,59 @@ function whyNotJson(text: string, line: number): string {
   return `${placeOf(text, at, line)}: ${why}`;
 }
 
-/** @param text one that `JSON.parse` refuses */
+/** Finds the first syntax error. @param text one that `JSON.parse` refuses */
 function findFault(text: string): Fault {
+  // Loaded on demand, so that valid input does not pay for it at the start of a command.
+  const require = createRequire(import.meta.url);
+  const { visit, printParseErrorCode }: typeof import("jsonc-parser") = require("jsonc-parser");
   const open: ("}" | "]")[] = [];
-  let wanted: keyof typeof ALLOWED = "value";
+  let wanted: keyof typeof MISSING = "value";
   let comma = -1;
-  for (let at = 0; ; ) {
-    at = skip(text, at, /[ \t\r\n]*/y);
-    const token = tokenAt(text, at);
-    if ("why" in token) return token;
-    const { kind, end } = token;
-    if (kind === "$" || !ALLOWED[wanted].includes(kind)) {
-      if (kind === open.at(-1) && comma >= 0) return { at: comma, why: `there is a comma too many: "${kind}" follows` };
-      return { at, why: causeOf(text, at) ?? MISSING[wanted] };
-    }
-    const isName = kind === "s" && (wanted === "name" || wanted === "object");
-    if (kind === "{" || kind === "[") open.push(kind === "{" ? "}" : "]");
-    if (kind === "}" || kind === "]") open.pop();
-    if (kind === "{") wanted = "object";
-    else if (kind === "[") wanted = "array";
-    else if (kind === ",") wanted = open.at(-1) === "}" ? "name" : "value";
-    else if (isName) wanted = "colon";
-    else wanted = kind === ":" ? "value" : (open.at(-1) ?? "end");
-    comma = kind === "," ? at : -1;
-    at = end;
+  let fault: Fault | null = null;
+  const expect = (next: typeof wanted, commaAt = -1) => {
+    wanted = next;
+    comma = commaAt;
+  };
+  // The parser would recover and continue. Only an exception stops it.
+  const stop = (found: Fault): never => {
+    fault = found;
+    throw found;
+  };
+  const unexpected = (at: number) => stop({ at, why: causeOf(text, at) ?? MISSING[wanted] });
+  const begin = (closer: "}" | "]", at: number) => {
+    if (open.push(closer) > DEPTH_MAX) stop({ at, why: `its error cannot be located beyond ${DEPTH_MAX} levels of nesting` });
+    expect(closer === "}" ? "name" : "array");
+  };
+  const afterValue = () => expect(open.at(-1) ?? "end");
+  const end = () => {
+    open.pop();
+    afterValue();
+  };
+  const visitor: JSONVisitor = {
+    onObjectBegin: (at) => begin("}", at),
+    onArrayBegin: (at) => begin("]", at),
+    onObjectEnd: end,
+    onArrayEnd: end,
+    onObjectProperty: () => expect("colon"),
+    onSeparator: (char, at) => (char === ":" ? expect("value") : expect(open.at(-1) === "}" ? "name" : "value", at)),
+    // `10s` and `127.0.0.1` are text without quotes, and not a number without a comma.
+    onLiteralValue: (value, at, length) =>
+      typeof value === "number" && /[\w.]/.test(text[at + length] ?? "") ? unexpected(at) : afterValue(),
+    onError(code, at) {
+      if (comma >= 0 && text[at] === open.at(-1)) stop({ at: comma, why: `there is a comma too many: "${text[at]}" follows` });
+      if (STRING_ERRORS.test(printParseErrorCode(code))) stop(faultInString(text, at));
+      // The parser takes a keyword and a stray character behind it for one unknown word.
+      const keywordEnd = wanted === "value" || wanted === "array" ? skip(text, at, /(?:true|false|null)(?![\w.])/y) : at;
+      if (keywordEnd > at) afterValue();
+      unexpected(keywordEnd);
+    },
+  };
+  try {
+    visit(text, visitor, { disallowComments: true });
+  } catch (error) {
+    if (error !== fault) throw error;
   }
+  return fault ?? { at: text.length, why: MISSING[wanted] };
 }
 
 function causeOf(text: string, at: number): string | null {
@@ -80,25 +107,15 @@ function causeOf(text: string, at: number): string | null {
   return /[“”„]/.test(text.slice(text.lastIndexOf("\n", at - 1) + 1, at)) ? 'a quote before this is curly: write "' : null;
 }
 
-function tokenAt(text: string, at: number): Token | Fault {
-  const char = text[at];
-  if (char === undefined) return { kind: "$", end: at };
-  if ("{}[],:".includes(char)) return { kind: char, end: at + 1 };
-  if (char === '"') return stringAt(text, at);
-  const end = skip(text, at, /(?:-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null)(?![\w.])/y);
-  return { kind: end > at ? "v" : "?", end };
-}
-
-function stringAt(text: string, at: number): Token | Fault {
-  for (let next = at + 1; ; ) {
-    next = skip(text, next, /[ !#-[\]-\uffff]*/y);
-    const char = text[next];
-    if (char === '"') return { kind: "s", end: next + 1 };
-    if (char === "\t") return { at: next, why: "a tab within quotes is written \\t" };
-    if (char !== "\\") return { at, why: "the quote that is opened here is not closed in its line" };
-    const end = skip(text, next, /\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/y);
-    if (end === next) return { at: next, why: "a backslash within quotes is written \\\\" };
-    next = end;
+/** The parser reports only where an invalid string begins. */
+function faultInString(text: string, start: number): Fault {
+  for (let at = start + 1; ; ) {
+    at = skip(text, at, /[ !#-[\]-\uffff]*/y);
+    if (text[at] === "\t") return { at, why: "a tab within quotes is written \\t" };
+    if (text[at] !== "\\") return { at: start, why: "the quote that is opened here is not closed in its line" };
+    const end = skip(text, at, /\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/y);
+    if (end === at) return { at, why: "a backslash within quotes is written \\\\" };
+    at = end;
   }
 }
 

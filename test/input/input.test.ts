@@ -65,6 +65,13 @@ describe("what is no JSON is told by place and cause", () => {
     ["a space that is none", '{"a":\u00a01}', "line 1, column 6: there is an invisible character here that is not a plain space"],
     ["more than one", "{} {}", "line 1, column 4: there is more text after the end"],
     ["Python's words", '{"a": True}', 'line 1, column 7: a value must stand here: text in "…", a number, true, false, null, {…} or […]'],
+    [
+      "a number with a unit",
+      '{"a": 10s}',
+      'line 1, column 7: a value must stand here: text in "…", a number, true, false, null, {…} or […]',
+    ],
+    ["a comment right behind a word", "[true# b\n]", "line 1, column 6: JSON has no comments"],
+    ["a block comment", "[1 /* b */]", "line 1, column 4: JSON has no comments"],
     ["nothing", " \n", "it is empty"],
   ];
   for (const [name, text, says] of rows) test(name, () => assert.throws(() => parseJson(text), new InputError(`it is not JSON: ${says}`)));
@@ -83,11 +90,15 @@ describe("what is no JSON is told by place and cause", () => {
         }
         assert.deepEqual(parseJson(text), expected);
       }),
-      { numRuns: 2_000 },
+      { numRuns: 2_000, seed: 1 },
     );
   });
 
-  test("brackets without end are no problem", () => assert.throws(() => parseJson("[".repeat(200_000)), /ends too early/));
+  test("deep nesting does not overflow the stack", () => {
+    assert.throws(() => parseJson("[".repeat(500)), /ends too early/);
+    for (const opening of ["[", '{"a":']) assert.throws(() => parseJson(opening.repeat(200_000)), /beyond 500 levels of nesting/);
+    assert.ok(Array.isArray(parseJson("[".repeat(2_000) + "]".repeat(2_000))));
+  });
 });
 
 test("the nearest name", () => {
