@@ -1,12 +1,10 @@
 /** CORS: the origins whose pages may use the API from a browser, beside its own. */
+import cors from "@fastify/cors";
 import type { FastifyInstance } from "fastify";
 import type { Live } from "./live.ts";
 
 /** In lower case: an origin such as `https://app.example`, a wildcard such as `https://*.example.org`, or `*` for all. */
 export type Origins = Live<readonly string[]>;
-
-/** Browsers take no more than two hours. */
-const PREFLIGHT_SECONDS = 7_200;
 
 export function isAllowedOrigin(origins: Origins, origin: string | undefined): boolean {
   return origin !== undefined && origins.now().some((allowed) => matches(allowed, origin.toLowerCase()));
@@ -22,20 +20,22 @@ function matches(allowed: string, origin: string): boolean {
 
 /** Call it before any hook that may refuse a request: a page cannot read a refusal without these headers either. */
 export function addOrigins(app: FastifyInstance, origins: Origins): void {
-  app.addHook("onRequest", async ({ method, headers }, reply) => {
-    if (!isAllowedOrigin(origins, headers.origin)) return undefined;
-    // The star means every header, since no request has cookies here.
-    reply.headers({ "access-control-allow-origin": headers.origin, "access-control-expose-headers": "*" });
-    const wanted = headers["access-control-request-method"];
-    if (method !== "OPTIONS" || wanted === undefined) return undefined;
-    // A browser asks first. That request has no token. The server ignores headers that it does not know, so a page may send any.
-    return reply
-      .headers({
-        "access-control-allow-methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
-        "access-control-allow-headers": headers["access-control-request-headers"] ?? "",
-        "access-control-max-age": PREFLIGHT_SECONDS,
-      })
-      .code(204)
-      .send();
+  // Without `allowedHeaders` a page may send any header. The server ignores those that it does not know.
+  app.register(cors, {
+    origin: (origin, done) => done(null, isAllowedOrigin(origins, origin)),
+    methods: ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"],
+    // The wildcard covers every header, because the API uses no cookies.
+    exposedHeaders: "*",
+    // Chromium caches a preflight for at most two hours.
+    maxAge: 7_200,
+    // The plugin would respond to every OPTIONS request. One that is not a preflight must get the API's usual 404 or 405.
+    strictPreflight: false,
+    preflightContinue: true,
+  });
+  // A preflight carries no token, so it ends here.
+  app.addHook("onRequest", ({ method, headers }, reply, done) => {
+    const isPreflight = method === "OPTIONS" && headers["access-control-request-method"] !== undefined;
+    if (isPreflight && isAllowedOrigin(origins, headers.origin)) void reply.code(204).send();
+    else done();
   });
 }

@@ -109,10 +109,19 @@ export function createErrorHandler(deps: { readonly random: Random; readonly log
   };
 }
 
+/** @fastify/cors registers this route for OPTIONS. It matches every path, but is no part of the API. */
+const CORS_ROUTE = "*";
+
+/** The pattern of the request's route; undefined if the API has none for its method and path. */
+export function routeOf({ routeOptions: { url } }: FastifyRequest): string | undefined {
+  return url === CORS_ROUTE ? undefined : url;
+}
+
 /** Answers 405 when the path exists with other methods, otherwise 404. Call it before the routes are registered. */
 export function addNotFound(app: FastifyInstance): void {
   const known: { readonly path: RegExp; readonly methods: Set<string> }[] = [];
   app.addHook("onRoute", (route) => {
+    if (route.url === CORS_ROUTE) return;
     const source = route.url
       .replace(/[.+?^${}()|[\]\\]/g, "\\$&")
       .replace(/:[A-Za-z]+/g, "[^/]+")
@@ -126,7 +135,8 @@ export function addNotFound(app: FastifyInstance): void {
   app.setNotFoundHandler((request, reply) => sendError(reply, nothing(request)));
   // Before the body is read: mistakes in it do not matter here.
   app.addHook("onRequest", async (request, reply) => {
-    if (!request.is404) return;
+    // `is404` first, because Fastify builds `routeOptions` on every access.
+    if (!request.is404 && (request.method !== "OPTIONS" || routeOf(request) !== undefined)) return;
     const path = request.url.split("?", 1)[0] ?? "";
     const methods = new Set(known.filter((route) => route.path.test(path)).flatMap((route) => [...route.methods]));
     if (methods.size === 0) return sendError(reply, nothing(request));

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { InstanceId } from "../../protocol/types.ts";
+import { routeOf } from "./errors.ts";
 
 /** The status that nginx logs when a caller closes the connection before the answer. */
 export const CALLER_GONE = 499;
@@ -22,8 +23,8 @@ export function onRequestEnd(app: FastifyInstance, notes: readonly RequestNote[]
   const end = (request: FastifyRequest, reply: FastifyReply, status: number) => {
     if (noted.has(request)) return;
     noted.add(request);
-    const { method, headers, instance, routeOptions } = request;
-    const ended = { method, route: routeOptions.url ?? "none", status, ms: reply.elapsedTime, headers, instance };
+    const { method, headers, instance } = request;
+    const ended = { method, route: routeOf(request) ?? "none", status, ms: reply.elapsedTime, headers, instance };
     for (const note of notes) note(ended);
   };
   app.addHook("onRequest", (request, reply, done) => {
