@@ -1,11 +1,12 @@
 /** Creates the search attributes that the workflows set. While Temporal lacks one, every step of a workflow that sets it fails. */
 import { Connection } from "@temporalio/client";
-import { encodeSearchAttributeIndexedValueType } from "@temporalio/common/lib/search-attributes.js";
 import type { Logger } from "../../proposals/ports.ts";
 import { searchAttributeArguments, searchAttributes } from "../../workflows/search-attributes.ts";
 import { type connectionSettings, GRPC, grpcCode } from "./connection.ts";
 
 const SETUP_MS = 5_000;
+/** Values of the enum `IndexedValueType` in Temporal's gRPC API. */
+const INDEXED_VALUE_TYPES = { KEYWORD: 2, INT: 3, KEYWORD_LIST: 7 } as const;
 const attributes = Object.values(searchAttributes);
 
 /** For messages, in the form of Temporal's command line. */
@@ -56,7 +57,7 @@ export async function registerSearchAttributes(
 
 async function create(connection: Connection, namespace: string, missing: readonly string[] | null, log: Logger): Promise<void> {
   const wanted = attributes.filter(({ name }) => missing === null || missing.includes(name));
-  const types = Object.fromEntries(wanted.map(({ name, type }) => [name, encodeSearchAttributeIndexedValueType(type) ?? 0]));
+  const types = Object.fromEntries(wanted.map(({ name, type }) => [name, INDEXED_VALUE_TYPES[type]]));
   try {
     await connection.withDeadline(Date.now() + SETUP_MS, () =>
       connection.operatorService.addSearchAttributes({ namespace, searchAttributes: types }),
