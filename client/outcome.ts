@@ -141,12 +141,8 @@ export function parseFailure(answer: Body): Said {
 export function unansweredError<T>(error: Unanswered, endpoint: string, what: Call<T>): RequestError {
   const failure = (code: string, message: string): Failure => ({ code, message, status: null, endpoint, details: {} });
   const unsent = (code: string, message: string) => new NothingHappened(failure(code, message), { cause: error.cause });
-  const sent = (code: string, message: string) =>
-    failed(
-      failure(code, what.effect === "read" ? message : `${message} after the request was sent: it may have been applied`),
-      what,
-      error.cause,
-    );
+  const risk = what.effect === "read" ? "" : " after the request was sent: it may have been applied";
+  const sent = (code: string, message: string, hint = "") => failed(failure(code, `${message}${risk}${hint}`), what, error.cause);
   const { why, message } = error;
   if (why === "closed" && error.isSent) return sent("closed", "this client was closed");
   if (why === "closed") return unsent("closed", "this client is closed, so nothing was sent: create a new client");
@@ -154,7 +150,9 @@ export function unansweredError<T>(error: Unanswered, endpoint: string, what: Ca
   if (why === "aborted") return error.isSent ? sent("aborted", message) : unsent("aborted", `${message}: nothing was sent`);
   if (!error.isSent) return unsent("unreachable", `cannot reach ${endpoint} (${message}): check the address, and the server there`);
   if (why === "late") return sent("timeout", `${message} from ${endpoint}`);
-  return sent("connectionLost", `lost the connection to ${endpoint} (${message})`);
+  // A TLS port closes a plain HTTP connection without a response.
+  const hint = /^http:/i.test(endpoint) ? ". If the server uses TLS, its address must begin with https://" : "";
+  return sent("connectionLost", `lost the connection to ${endpoint} (${message})`, hint);
 }
 
 /**

@@ -1,14 +1,16 @@
 /** The public API. It does not listen by itself: run-server.ts does, and tests inject requests. */
 import swagger from "@fastify/swagger";
-import { type FastifyInstance, fastify } from "fastify";
+import type { FastifyInstance } from "fastify";
 import { limits } from "../protocol/limits.ts";
+import type { Tls } from "./access/certificates.ts";
 import { addHostCheck } from "./access/hosts.ts";
+import { type Live, live } from "./access/live.ts";
 import { addOrigins } from "./access/origins.ts";
 import { addTokenCheck } from "./access/tokens.ts";
 import { createOthers } from "./console/others.ts";
 import { addEarlyRefusal, createAdmission } from "./http/admission.ts";
 import type { AppDeps } from "./http/app-deps.ts";
-import { addHostHeaderCheck, baseOptions, forbidKeeping } from "./http/base-app.ts";
+import { addHostHeaderCheck, createApp, forbidKeeping } from "./http/base-app.ts";
 import { addLastAnswers } from "./http/closing.ts";
 import { nameCluster, refuseOtherClusters } from "./http/cluster-check.ts";
 import { ignoredHeaderError } from "./http/conditions.ts";
@@ -39,9 +41,8 @@ export type { AppDeps } from "./http/app-deps.ts";
 /** Longer than any answer takes and than a watch is silent. A connection without any traffic for this long has no caller any more. */
 const silentMsMax = 120_000;
 
-export function buildApp(deps: AppDeps): FastifyInstance {
-  const app = fastify({
-    ...baseOptions(deps),
+export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): FastifyInstance {
+  const app = createApp(deps, tls, {
     bodyLimit: limits.requestBytesMax,
     connectionTimeout: silentMsMax,
     http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false },

@@ -39,10 +39,11 @@ export async function runServer(settings: Settings, again = () => settings): Pro
     throw error;
   }
   const deps = appDepsOf(parts, durability);
-  const publicApp = buildApp(deps);
-  await listen(publicApp, { ...settings.apiListen, tls: liveSettings.apiTls }, "the API");
-  const peerApp = buildPeerApp({ ...deps, secrets: settings.peerSecrets, wan: parts.wan, answerQuestion: questionAnswerer(deps) });
-  await listen(peerApp, { ...settings.peerListen, tls: liveSettings.peerTls }, "peers");
+  const publicApp = buildApp(deps, liveSettings.apiTls);
+  await listen(publicApp, settings.apiListen, "the API");
+  const peerDeps = { ...deps, secrets: settings.peerSecrets, wan: parts.wan, answerQuestion: questionAnswerer(deps) };
+  const peerApp = buildPeerApp(peerDeps, liveSettings.peerTls);
+  await listen(peerApp, settings.peerListen, "peers");
   log.info({ apiUrl: settings.apiUrl, peerUrl: settings.peerUrl }, "epoxy server is up");
   void keepWorkflows(parts, stopping.signal);
   void compareSettings(parts, stopping.signal);

@@ -43,7 +43,7 @@ async function listenForMetrics(parts: Parts, durability: () => readonly string[
   if (settings.metricsListen === null) return null;
   addWorkerGauges(metrics.registry, temporalIsReachable);
   const { buildWorkerApp } = await import("./worker-app.ts");
-  const app = buildWorkerApp({
+  const deps = {
     replica,
     log,
     random: systemRandom,
@@ -55,7 +55,8 @@ async function listenForMetrics(parts: Parts, durability: () => readonly string[
       ...(temporalIsReachable() ? [] : [`Temporal cannot be reached at ${temporalAddress(settings)}`]),
     ],
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
-  });
-  await listen(app, { ...settings.metricsListen, tls: liveSettings.apiTls }, "metrics");
+  };
+  const app = buildWorkerApp(deps, liveSettings.apiTls);
+  await listen(app, settings.metricsListen, "metrics");
   return app;
 }

@@ -1,19 +1,19 @@
 /** A worker's health and metrics over HTTP. It does not listen by itself: run-worker.ts does, and tests inject requests. */
-import { type FastifyInstance, fastify } from "fastify";
+import type { FastifyInstance } from "fastify";
+import type { Tls } from "./access/certificates.ts";
 import { addHostCheck } from "./access/hosts.ts";
+import { type Live, live } from "./access/live.ts";
 import { addTokenCheck } from "./access/tokens.ts";
 import type { AppDeps } from "./http/app-deps.ts";
-import { addHostHeaderCheck, baseOptions, forbidKeeping } from "./http/base-app.ts";
+import { addHostHeaderCheck, createApp, forbidKeeping } from "./http/base-app.ts";
 import { addNotFound, createErrorHandler } from "./http/errors.ts";
 import { addHealthRoutes, type HealthDeps } from "./routes/health.ts";
 
 export function buildWorkerApp(
   deps: HealthDeps & Pick<AppDeps, "log" | "random" | "tokens" | "allowedOrigins" | "hosts" | "requestTimeoutMs">,
+  tls: Live<Tls | null> = live(null),
 ): FastifyInstance {
-  const app = fastify({
-    ...baseOptions(deps),
-    forceCloseConnections: true,
-  });
+  const app = createApp(deps, tls, { forceCloseConnections: true });
   app.setErrorHandler(createErrorHandler(deps));
   forbidKeeping(app);
   addHostHeaderCheck(app);

@@ -1,7 +1,12 @@
 /** What the three Fastify applications have in common: the public API, the peers' port and a worker's metrics. */
-import { type FastifyBaseLogger, type FastifyInstance, type FastifyServerOptions, LogController } from "fastify";
+import type { ServerOptions } from "node:http";
+import type { Server } from "node:https";
+import { type FastifyBaseLogger, type FastifyInstance, type FastifyServerOptions, fastify, LogController } from "fastify";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Tls } from "../access/certificates.ts";
+import type { Live } from "../access/live.ts";
 import { answerClientError, asEpoxyError, sendError } from "./errors.ts";
+import { addTls, httpsOptions } from "./tls.ts";
 
 /** Caches keep some answers unless they are told not to, and a read from a cache would be out of date. */
 export const NOT_KEPT = { "cache-control": "no-store" };
@@ -14,8 +19,25 @@ export function forbidKeeping(app: FastifyInstance): void {
   });
 }
 
-/** @param requestTimeoutMs within which a request must arrive whole */
-export function baseOptions({ log, requestTimeoutMs }: { readonly log: FastifyBaseLogger; readonly requestTimeoutMs: number }) {
+type BaseDeps = {
+  readonly log: FastifyBaseLogger;
+  /** A request must arrive whole within this time. */
+  readonly requestTimeoutMs: number;
+};
+
+type OwnOptions = FastifyServerOptions<Server> & { readonly http?: ServerOptions };
+
+/** @param tls null: plain HTTP. A reload can replace the certificates, but cannot turn TLS or mutual TLS on or off. */
+export function createApp(deps: BaseDeps, tls: Live<Tls | null>, own: OwnOptions): FastifyInstance {
+  const first = tls.now();
+  // Fastify ignores `http` when it gets `https`.
+  const https = first === null ? null : { ...own.http, ...httpsOptions(first) };
+  const app: FastifyInstance = fastify({ ...baseOptions(deps), ...own, https });
+  addTls(app, tls);
+  return app;
+}
+
+function baseOptions({ log, requestTimeoutMs }: BaseDeps) {
   return {
     loggerInstance: log,
     logController: new LogController({ disableRequestLogging: true }),

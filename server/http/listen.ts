@@ -1,17 +1,13 @@
 import { lookup } from "node:dns/promises";
 import type { FastifyInstance } from "fastify";
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { Tls } from "../access/certificates.ts";
-import type { Live } from "../access/live.ts";
-import { speakTls } from "./tls.ts";
 
 /** A request must arrive whole within this time. */
 export const REQUEST_TIMEOUT_MS = 30_000;
 
-type Port = { readonly host: string; readonly port: number; readonly tls: Live<Tls | null> };
+type Port = { readonly host: string; readonly port: number };
 
 export async function listen(app: FastifyInstance, at: Port, what: string): Promise<void> {
-  speakTls(app.server, at.tls, app.log);
   try {
     // When `localhost` has two addresses, Fastify makes a second server, and cuts its requests when the first one is closed.
     const host = at.host === "localhost" ? (await lookup(at.host, { order: "ipv4first" })).address : at.host;

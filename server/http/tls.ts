@@ -1,74 +1,98 @@
-/** TLS on the connections of an HTTP server. Its own events and time limits stay as they are without TLS. */
-import type { Server } from "node:http";
+/** What an HTTPS server needs beyond Node's defaults: certificate reload, the client check of mutual TLS, and a log of failed handshakes. */
+import { Server, type ServerOptions } from "node:https";
 import type { Socket } from "node:net";
-import { createServer, TLSSocket } from "node:tls";
-import type { FastifyBaseLogger } from "fastify";
+import type { TLSSocket } from "node:tls";
+import type { FastifyInstance } from "fastify";
 import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 import { refuseOnSocket } from "./errors.ts";
 
+/** The idle timeout of a connection during the handshake, and after its client certificate was rejected. */
 const HANDSHAKE_MS = 10_000;
-/** The first byte of every TLS connection. No request begins with it. */
-const HANDSHAKE = 0x16;
-/** Strangers may come many at a time. */
+/** Anyone who can reach the port can cause failures, so their log is rate-limited. */
 const LOG_EVERY_MS = 10_000;
+/** The client left or sent nothing. TCP health checks do that all the time. */
+const ABANDONED: ReadonlySet<string | undefined> = new Set(["ECONNRESET", "ERR_TLS_HANDSHAKE_TIMEOUT"]);
 
-export function speakTls(server: Server, { now, onChange }: Live<Tls | null>, log: FastifyBaseLogger): void {
-  const first = now();
-  if (first === null) return;
-  const isMutual = first.ca !== null;
-  // It never listens: it gets the connections of the HTTP server, and gives them back decrypted. It rejects no certificate itself, since the
-  // caller would then see nothing but a closed connection.
-  const tls = createServer({ ...secureOptions(first), requestCert: isMutual, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_MS });
-  onChange(() => {
-    const next = now();
-    if (next !== null) tls.setSecureContext(secureOptions(next));
-  });
+declare module "fastify" {
+  interface FastifyInstance {
+    /**
+     * Responds with 401 and closes the connection if mutual TLS rejects its client. Call it wherever a request bypasses Fastify's hooks.
+     *
+     * @returns whether the client is rejected
+     */
+    rejectUntrusted(socket: Socket): boolean;
+  }
+}
 
-  const takeHttp = server.listeners("connection") as ((socket: Socket) => void)[];
-  const passOn = (socket: Socket) => {
-    for (const take of takeHttp) take.call(server, socket);
+/** Fastify's `https` option. The application must also get `addTls`, which enforces mutual TLS. */
+export function httpsOptions(tls: Tls): ServerOptions {
+  return {
+    ...secureOptions(tls),
+    requestCert: tls.ca !== null,
+    // Node would close the connection without a reason. `rejectUntrusted` tells the client what is wrong with its certificate.
+    rejectUnauthorized: false,
+    handshakeTimeout: HANDSHAKE_MS,
+    // With Node's default, the handshake fails for a client that does not offer "http/1.1", such as a health check over HTTP/1.0.
+    ALPNProtocols: [],
   };
-  server.removeAllListeners("connection");
-  server.on("connection", (socket: Socket) => {
-    // A decrypted one comes again after a request to upgrade it that was ignored.
-    if (socket instanceof TLSSocket) return passOn(socket);
-    // As in Node's own servers for TLS. Otherwise a caller that leaves during the handshake stays until its time is over.
-    socket.allowHalfOpen = false;
-    socket.on("error", () => socket.destroy());
-    socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
-    socket.once("data", (bytes) => {
-      socket.setTimeout(0);
-      if (bytes[0] !== HANDSHAKE) return refuseOnSocket(socket, "badRequest", "this port speaks TLS: use https://");
-      socket.pause().unshift(bytes);
-      tls.emit("connection", socket);
-    });
+}
+
+/** Call it before any other hook is added, so that none runs for a rejected client. */
+export function addTls(app: FastifyInstance, tls: Live<Tls | null>): void {
+  const { server } = app;
+  const isMutual = tls.now()?.ca != null;
+  /** By connection: why its client is rejected, or null if it is trusted. */
+  const verdicts = new WeakMap<Socket, string | null>();
+  app.decorate("rejectUntrusted", (socket: Socket) => {
+    const refusal = isMutual ? verdicts.get(socket) : null;
+    if (refusal === null) return false;
+    // A connection gets one response. Pipelined requests would otherwise pile up behind it.
+    if (refusal !== undefined && socket.writable) refuseOnSocket(socket, "unauthenticated", refusal);
+    else socket.destroy();
+    return true;
+  });
+  if (!(server instanceof Server)) return;
+
+  tls.onChange(() => {
+    const next = tls.now();
+    if (next !== null) server.setSecureContext(secureOptions(next));
   });
   let quietUntilMs = 0;
   const logRefusal = ({ remoteAddress: address }: Socket, error: string) => {
     const nowMs = performance.now();
     if (nowMs < quietUntilMs) return;
     quietUntilMs = nowMs + LOG_EVERY_MS;
-    log.warn({ address, error }, "a caller was refused for its TLS");
+    app.log.warn({ address, error }, "a caller was refused for its TLS");
   };
-  tls.on("secureConnection", (socket) => {
-    const refusal = isMutual ? refusalOf(socket) : null;
-    if (refusal === null) return passOn(socket);
-    logRefusal(socket, refusal);
-    socket.on("error", () => socket.destroy());
-    socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
-    // The answer to its first request.
-    socket.once("data", () => refuseOnSocket(socket, "unauthenticated", refusal));
-  });
-  tls.on("tlsClientError", (error, socket) => {
-    logRefusal(socket, error.message);
+  // Before Node passes the error on as a `clientError`, whose HTTP response cannot be sent without a handshake.
+  server.prependListener("tlsClientError", ({ code, message }: NodeJS.ErrnoException, socket: TLSSocket) => {
+    if (code === "ERR_SSL_HTTP_REQUEST") logRefusal(socket, "it sent plain HTTP, but this port speaks TLS: use https://");
+    else if (!ABANDONED.has(code)) logRefusal(socket, message);
     socket.destroy();
+  });
+  if (!isMutual) return;
+
+  server.on("secureConnection", (socket: TLSSocket) => {
+    // A connection comes again after an upgrade request that was ignored.
+    if (verdicts.has(socket)) return;
+    const refusal = refusalOf(socket);
+    verdicts.set(socket, refusal);
+    if (refusal === null) return;
+    logRefusal(socket, refusal);
+    socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
+  });
+  app.addHook("onRequest", ({ raw }, reply, done) => {
+    if (!app.rejectUntrusted(raw.socket)) return done();
+    reply.hijack();
+    // Discards the body, so that a client that is still sending it gets to read the response.
+    raw.resume();
   });
 }
 
-/** null: the caller has a certificate of our authority. */
+/** null: the client has a certificate from our CA. */
 function refusalOf(socket: TLSSocket): string | null {
-  // Node takes every resumed session for authorized, also of a caller that had no certificate.
+  // Node reports every resumed session as authorized, even that of a client without a certificate.
   if (socket.getPeerX509Certificate() === undefined)
     return "callers need a certificate of the authority in peer-tls-ca here: set peer-tls-cert and peer-tls-key there";
   return socket.authorized

@@ -2,6 +2,7 @@
 import { type KeyObject, randomBytes } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
 import type { FastifyBaseLogger, FastifyInstance } from "fastify";
 import { about } from "../../proposals/core/log-subject.ts";
 import type { Clock, Meter, Random } from "../../proposals/ports.ts";
@@ -61,6 +62,7 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
     const { headers } = request;
     if (!isStreamRequest(request)) return answerWithoutUpgrade(app, request, socket, head);
     socket.on("error", () => {});
+    if (app.rejectUntrusted(socket)) return void socket.resume();
     try {
       const wallMs = deps.clock.wallMs();
       const secret = checkOpening(deps.secrets, { path: STREAM_PATH, headers, wallMs });
@@ -89,10 +91,10 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
   // Callers that wait for no answer have not heard yet that this server stops.
   app.addHook("preClose", (done) => {
     for (const farewell of open.values()) farewell();
-    const last = setTimeout(() => {
+    const cancel = deps.clock.after(FAREWELL_MS, () => {
       for (const socket of open.keys()) socket.destroy();
-    }, FAREWELL_MS);
-    app.server.once("close", () => clearTimeout(last));
+    });
+    app.server.once("close", cancel);
     done();
   });
 }
@@ -164,6 +166,6 @@ function answerWithoutUpgrade(app: FastifyInstance, { method, url, rawHeaders }:
   for (let i = 0; i < rawHeaders.length; i += 2) {
     if (rawHeaders[i]?.toLowerCase() !== "upgrade") lines.push(`${rawHeaders[i]}: ${rawHeaders[i + 1]}`);
   }
-  app.server.emit("connection", socket);
+  app.server.emit(socket instanceof TLSSocket ? "secureConnection" : "connection", socket);
   socket.unshift(Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`, "latin1"), head]));
 }

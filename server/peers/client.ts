@@ -288,7 +288,7 @@ async function deliver(deps: HttpPeersDeps, link: PeerConnection, batch: readonl
     const unreachable =
       error instanceof PeerUnreachable || error instanceof InvariantViolation
         ? error
-        : new PeerUnreachable(`${describe(link)}: ${reasonOf(error)}`, { cause: error });
+        : new PeerUnreachable(`${describe(link)}: ${reasonOf(error, link.url)}`, { cause: error });
     for (const pending of batch) pending.reject(unreachable);
   }
 }

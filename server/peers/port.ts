@@ -2,7 +2,7 @@
  * The port for other datacenters: `POST /v{version}/epoxy/message`, with BARE bytes in both directions. The replica handles the content.
  * accept-streams.ts takes the same messages as frames. The questions of servers are in questions.ts.
  */
-import { type FastifyBaseLogger, type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from "fastify";
+import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { Replica } from "../../proposals/api.ts";
 import { about } from "../../proposals/core/log-subject.ts";
 import type { Clock, Meter, Random } from "../../proposals/ports.ts";
@@ -11,10 +11,12 @@ import { instanceName } from "../../protocol/ids.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerRequest, RequestEnvelope } from "../../protocol/messages.ts";
 import { decodeRequest, encodeReply, LATEST_VERSION, SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
+import type { Tls } from "../access/certificates.ts";
 import { refuseBrowsers } from "../access/hosts.ts";
+import { type Live, live } from "../access/live.ts";
 import { checkPeerBody, checkPeerHeaders, checkPeerSender, createRepeatCheck } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
-import { addHostHeaderCheck, baseOptions } from "../http/base-app.ts";
+import { addHostHeaderCheck, createApp } from "../http/base-app.ts";
 import { addLastAnswers } from "../http/closing.ts";
 import { addNotFound, asEpoxyError, createErrorHandler, errorBody, ignoreExpectations } from "../http/errors.ts";
 import { addBodyDrain } from "../http/leftover-bodies.ts";
@@ -49,9 +51,8 @@ const TAKEN_ONCE: ReadonlySet<PeerRequest["kind"]> = new Set([
 
 type Versioned = { Params: { version: string } };
 
-export function buildPeerApp(deps: PeerAppDeps): FastifyInstance {
-  const app = fastify({
-    ...baseOptions(deps),
+export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(null)): FastifyInstance {
+  const app = createApp(deps, tls, {
     bodyLimit: limits.peerMessageBytesMax,
     http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false, ...upgradeOptions },
     forceCloseConnections: "idle",

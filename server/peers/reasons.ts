@@ -1,5 +1,5 @@
 /** Explains why a connection to a peer failed, and what to do where the error code shows it. */
-export function reasonOf(error: unknown): string {
+export function reasonOf(error: unknown, url = ""): string {
   const { code = "", message = String(error) } = error as { code?: string; message?: string };
   switch (code) {
     case "ECONNREFUSED":
@@ -7,7 +7,8 @@ export function reasonOf(error: unknown): string {
     case "ECONNRESET":
     case "UND_ERR_SOCKET":
     case "EPIPE":
-      return "the connection broke";
+      // A TLS port closes a plain HTTP connection without a response.
+      return `the connection broke${url.startsWith("http:") ? " (if that port uses TLS, its URL must begin with https://)" : ""}`;
     case "ENOTFOUND":
     case "EAI_AGAIN":
       return "its host name is not known";

@@ -9,6 +9,7 @@ import { createConnectPeer } from "../../server/peers/connect.ts";
 import { loadSettings, type Settings } from "../../server/settings/settings.ts";
 import { tlsFaults } from "../../server/settings/tls.ts";
 import { configFolder, expired, type Files, intermediateCa, loopback } from "../support/certificates.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 import { health, pair, two } from "./peer-pair.ts";
 
 const root = createAuthority("root");
@@ -35,7 +36,7 @@ async function warningsOf(settings: Settings): Promise<string> {
 }
 
 async function connects(t: TestContext, { peerTls }: Settings): Promise<boolean> {
-  const { peers } = await pair(t, { tls: live(peerTls), peers: { connect: createConnectPeer(live(peerTls)) } });
+  const { peers } = await pair(t, { tls: live(peerTls), peers: { connect: createConnectPeer(live(peerTls)), clock: steadyClock } });
   return peers.request(two, health, { timeoutMs: 60_000 }).then(
     () => true,
     () => false,

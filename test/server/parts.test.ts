@@ -3,7 +3,6 @@ import dns from "node:dns";
 import type { AddressInfo } from "node:net";
 import { describe, test } from "node:test";
 import { fastify } from "fastify";
-import { live } from "../../server/access/live.ts";
 import { changedSince, foreignData } from "../../server/foreign-data.ts";
 import { listen } from "../../server/http/listen.ts";
 import { assemble, close } from "../../server/parts.ts";
@@ -63,7 +62,7 @@ test("localhost is one address, also where it has two: what listens on the other
   );
   const app = fastify();
   t.after(() => app.close());
-  await listen(app, { host: "localhost", port: 0, tls: live(null) }, "a test");
+  await listen(app, { host: "localhost", port: 0 }, "a test");
   assert.deepEqual(
     app.addresses().map((each) => (each as AddressInfo).address),
     ["127.0.0.1"],

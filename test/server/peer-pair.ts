@@ -67,8 +67,8 @@ export async function pair(
     envelopes.push(envelope);
     return options.handle === undefined ? replyEnvelope(envelope.requests.map(answer)) : options.handle(envelope);
   };
-  const app = buildPeerApp(fakePeerDeps(handle, options.app));
-  await listen(app, { host: "127.0.0.1", port: 0, tls: options.tls ?? live(null) }, "peers");
+  const app = buildPeerApp(fakePeerDeps(handle, options.app), options.tls);
+  await listen(app, { host: "127.0.0.1", port: 0 }, "peers");
   const { port } = app.server.address() as { port: number };
   const url = `http${options.tls === undefined ? "" : "s"}://127.0.0.1:${port}`;
   const peers = createHttpPeers({

@@ -2,35 +2,43 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:https";
+import { type AddressInfo, connect } from "node:net";
 import { describe, type TestContext, test } from "node:test";
+import { connect as connectTls } from "node:tls";
+import { pino } from "pino";
 import { buildConnector } from "undici";
 import { createAuthority, type Issued, issue } from "../../cli/dev/certificates.ts";
+import { createClient } from "../../client/client.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Epoch } from "../../protocol/types.ts";
+import { encodeRequest } from "../../protocol/wire/versioned.ts";
 import type { Tls } from "../../server/access/certificates.ts";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { buildApp } from "../../server/app.ts";
 import { listen } from "../../server/http/listen.ts";
 import { type ConnectPeer, createConnectPeer } from "../../server/peers/connect.ts";
+import { STREAM_PATH, STREAM_PROTOCOL, VERSIONS_HEADER } from "../../server/peers/paths.ts";
 import { type ConfigError, loadSettings } from "../../server/settings/settings.ts";
-import { eventually } from "../support/api.ts";
+import { buildWorkerApp } from "../../server/worker-app.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { fakeApp } from "./fake-replica.ts";
-import { health, kvGet, large, pair, secret, two } from "./peer-pair.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { fakeDeps } from "./fake-replica.ts";
+import { header, health, kvGet, large, pair, secret, two } from "./peer-pair.ts";
 
 const ours = createAuthority("ours");
 const others = createAuthority("others");
 const here = ["127.0.0.1", "localhost"];
 const own = issue(ours, here);
 const tlsOf = ({ cert, key }: Issued, ca: string | null = ours.cert): Tls => ({ cert, key: new Secret(key), ca });
-const options = { timeoutMs: 5_000 };
+const options = { timeoutMs: 60_000 };
 const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
 const dayMs = 86_400_000;
 
 /** Asks a peer with this certificate, from a datacenter with that one. */
 async function reasonOf(t: TestContext, there: Tls, caller: Tls | "none"): Promise<string> {
   const connect: ConnectPeer = caller === "none" ? buildConnector({ ca: ours.cert }) : createConnectPeer(live(caller));
-  const { peers } = await pair(t, { tls: live(there), peers: { connect } });
+  const { peers } = await pair(t, { tls: live(there), peers: { connect, clock: steadyClock } });
   return peers.request(two, health, options).then(
     ({ reply }) => reply.kind,
     ({ message }: Error) => message,
@@ -41,14 +49,19 @@ describe("between datacenters", () => {
   test("messages and their streams are encrypted, whatever their size", async (t) => {
     const tls = live(tlsOf(own));
     const secrets = [secret];
-    const { app, peers } = await pair(t, { tls, app: { secrets }, peers: { secrets, connect: createConnectPeer(tls) } });
+    const { app, peers } = await pair(t, {
+      tls,
+      app: { secrets },
+      peers: { secrets, connect: createConnectPeer(tls), clock: steadyClock },
+    });
     let posts = 0;
     app.server.on("request", () => void posts++);
-    await eventually("a message goes on the stream", 20_000, async () => {
-      const before = posts;
+    // Messages are posted until the stream is open.
+    for (let before = -1, sent = 0; posts !== before; sent++) {
+      assert.ok(sent < 1_000, "no message went on the stream");
+      before = posts;
       assert.equal((await peers.request(two, small, options)).reply.kind, "ok");
-      return posts === before;
-    });
+    }
     assert.equal((await peers.request(two, large, options)).reply.kind, "ok");
     await Promise.all(Array.from({ length: 50 }, (_, i) => peers.request(two, kvGet(`${i}`), options)));
   });
@@ -77,15 +90,27 @@ async function ask(port: number, given: object): Promise<{ status: number; text:
   return { status: answer.statusCode, text, session };
 }
 
-async function apiWith(t: TestContext, tls: ReturnType<typeof live<Tls | null>>): Promise<number> {
-  const { app } = fakeApp();
+async function serve(t: TestContext, tls: ReturnType<typeof live<Tls | null>>, build = buildApp) {
+  const warnings: string[] = [];
+  const log = pino({ level: "warn" }, { write: (line) => void warnings.push(JSON.parse(line).error) });
+  const app = build(fakeDeps({ log }), tls);
   t.after(() => app.close());
-  await listen(app, { host: "127.0.0.1", port: 0, tls }, "the API");
-  return (app.server.address() as { port: number }).port;
+  await listen(app, { host: "127.0.0.1", port: 0 }, "the API");
+  return { server: app.server, port: (app.server.address() as AddressInfo).port, warnings };
+}
+
+/** Sends `text` on a new connection, and returns all that arrives until the server closes it. */
+async function exchange(port: number, text: string, given: object = {}): Promise<string> {
+  const socket = connectTls({ host: "127.0.0.1", port, ca: ours.cert, ...given });
+  let received = "";
+  socket.on("data", (bytes) => (received += bytes)).on("error", () => {});
+  socket.write(text, "latin1");
+  await new Promise((closed) => socket.on("close", closed));
+  return received;
 }
 
 test("a caller that comes without a certificate is refused again when it resumes its session", async (t) => {
-  const port = await apiWith(t, live<Tls | null>(tlsOf(own)));
+  const { port } = await serve(t, live<Tls | null>(tlsOf(own)));
   for (const version of ["TLSv1.2", "TLSv1.3"] as const) {
     const refused = await ask(port, { maxVersion: version });
     assert.equal(refused.status, 401);
@@ -96,6 +121,27 @@ test("a caller that comes without a certificate is refused again when it resumes
   }
 });
 
+test("no request of a client with a rejected certificate is handled, and its connection is closed", async (t) => {
+  const { port, envelopes } = await pair(t, { tls: live(tlsOf(own)) });
+  const body = Buffer.from(encodeRequest(1, { header: header(two), requests: [health] })).toString("latin1");
+  const post = (more = "") => `POST /v1/epoxy/message HTTP/1.1\r\nhost: localhost\r\n${more}content-length: ${body.length}\r\n\r\n${body}`;
+  const upgrade = (protocol: string) => `connection: upgrade\r\nupgrade: ${protocol}\r\n${VERSIONS_HEADER}: 1\r\n`;
+  const requests = {
+    plain: post(),
+    pipelined: post().repeat(3),
+    "with Expect": post("expect: something\r\n"),
+    "with an unknown upgrade": post(upgrade("h2c")),
+    "for a stream": `GET ${STREAM_PATH} HTTP/1.1\r\nhost: localhost\r\n${upgrade(STREAM_PROTOCOL)}\r\n`,
+    "for an unknown path": "GET /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n",
+  };
+  for (const certificate of [{}, issue(others, here)])
+    for (const [what, text] of Object.entries(requests))
+      assert.deepEqual((await exchange(port, text, certificate)).match(/HTTP\/1.1 \d+/g), ["HTTP/1.1 401"], what);
+  assert.deepEqual(envelopes, []);
+  assert.match(await exchange(port, post("connection: close\r\n"), own), /^HTTP\/1.1 200/);
+  assert.equal(envelopes.length, 1);
+});
+
 test("an upgrade that the peers' port does not know is ignored there", async (t) => {
   const { port } = await pair(t, { tls: live(tlsOf(own)) });
   const headers = { connection: "upgrade", upgrade: "h2c" };
@@ -104,18 +150,52 @@ test("an upgrade that the peers' port does not know is ignored there", async (t)
 
 test("a new certificate counts for the next connection", async (t) => {
   const tls = live<Tls | null>(tlsOf(own, null));
-  const port = await apiWith(t, tls);
+  const { port } = await serve(t, tls);
   assert.equal((await ask(port, {})).status, 200);
   tls.set(tlsOf(issue(others, here), null));
   await assert.rejects(ask(port, {}), /certificate/);
   assert.equal((await ask(port, { ca: others.cert })).status, 200);
 });
 
-test("a request without TLS is told to use it", async (t) => {
-  const port = await apiWith(t, live<Tls | null>(tlsOf(own, null)));
-  const answer = await fetch(`http://127.0.0.1:${port}/healthz`);
-  assert.equal(answer.status, 400);
-  assert.match(await answer.text(), /this port speaks TLS: use https:/);
+test("a new CA counts for the next connection, even if that resumes a session", async (t) => {
+  const tls = live<Tls | null>(tlsOf(own));
+  const { port } = await serve(t, tls);
+  const { status, session } = await ask(port, own);
+  assert.equal(status, 200);
+  tls.set(tlsOf(own, others.cert));
+  assert.equal((await ask(port, { ...own, session })).status, 401);
+  assert.equal((await ask(port, issue(others, here))).status, 200);
+});
+
+test("a worker serves its metrics over TLS", async (t) => {
+  const { port } = await serve(t, live<Tls | null>(tlsOf(own, null)), buildWorkerApp);
+  assert.equal((await ask(port, { path: "/metrics" })).status, 200);
+});
+
+test("the HTTP options apply with TLS too, whichever protocol the client offers", async (t) => {
+  const { port, server } = await serve(t, live<Tls | null>(tlsOf(own, null)));
+  assert.deepEqual([server.headersTimeout, server.requestTimeout], [30_000, 30_000]);
+  assert.match(await exchange(port, "GET /healthz HTTP/1.1\r\nconnection: close\r\n\r\n"), /must have one Host header/);
+  assert.match(await exchange(port, "GET /healthz HTTP/1.0\r\n\r\n", { ALPNProtocols: ["http/1.0"] }), /^HTTP\/1.1 200/);
+});
+
+describe("plain HTTP on a TLS port", () => {
+  test("the log and the client name the cause, and a TCP health check is not logged", async (t) => {
+    const { port, server, warnings } = await serve(t, live<Tls | null>(tlsOf(own, null)));
+    connect(port, "127.0.0.1").end().resume();
+    await once(server, "tlsClientError");
+    assert.deepEqual(warnings, []);
+    const client = createClient({ endpoints: [`http://127.0.0.1:${port}`], triesMax: 1, timeoutMs: 60_000 });
+    t.after(() => client.close());
+    await assert.rejects(client.get("a"), /If the server uses TLS, its address must begin with https:/);
+    assert.deepEqual(warnings, ["it sent plain HTTP, but this port speaks TLS: use https://"]);
+  });
+
+  test("a peer names the cause", async (t) => {
+    const { peers, port } = await pair(t, { tls: live(tlsOf(own)), peers: { clock: steadyClock } });
+    peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
+    await assert.rejects(peers.request(two, health, options), /if that port uses TLS, its URL must begin with https:/);
+  });
 });
 
 describe("the settings say what is wrong with a certificate", () => {
