@@ -8,9 +8,6 @@ import { cluster } from "./cluster.ts";
 type ErrorBody = { readonly error: { readonly code: string; readonly message: string; readonly instance?: string } };
 type InstanceBody = { readonly status: string; readonly commands?: readonly unknown[] };
 
-/** What an answer may take beyond the time that its caller gave it. */
-const marginMs = 5_000;
-
 describe("a minority alone", () => {
   const alone = () => cluster.api(1);
   const codeOf = (answer: Answer, status: number) => bodyOf<ErrorBody>(answer, status).error.code;
@@ -28,13 +25,16 @@ describe("a minority alone", () => {
     const asked = [put("doubtful", "perhaps", 1_000), ...names.map((key) => put(key, "perhaps", 1_500))];
     const read = await alone().get("before", "linearizable", { headers: { "epoxy-timeout-ms": "1000" } });
     assert.equal(codeOf(read, 503), "noQuorum");
-    assert.ok(read.ms < 1_000 + marginMs, `a read was refused after ${Math.round(read.ms)} ms`);
-    const doubtful = await Promise.all(asked);
-    for (const [i, answer] of doubtful.entries()) {
+    // Every response comes while the others are still paused. test/proposals/outcomes.test.ts checks when it comes, in virtual time.
+    const responses = await Promise.all(asked);
+    // A write that arrives after the server has noticed the loss of its quorum is refused.
+    for (const answer of responses.filter(({ status }) => status !== 504)) assert.equal(codeOf(answer, 503), "noQuorum");
+    const doubtful = responses.filter(({ status }) => status === 504);
+    assert.notEqual(doubtful.length, 0);
+    for (const answer of doubtful) {
       const { error } = bodyOf<ErrorBody>(answer, 504);
       assert.equal(error.code, "outcomeUnknown");
       assert.match(error.instance ?? "", /^1\.\d+$/);
-      assert.ok(answer.ms < (i === 0 ? 1_000 : 1_500) + marginMs, `504 came after ${Math.round(answer.ms)} ms`);
     }
 
     const unknown = [...doubtful];

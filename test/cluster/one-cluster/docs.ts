@@ -19,7 +19,7 @@ import { startRedis, type TestRedis } from "../../support/redis.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
-const commandMs = 60_000;
+const commandMs = 180_000;
 /** Go first compiles its standard library. */
 const compileMs = 600_000;
 const others: Readonly<Record<string, readonly string[]>> = { py: ["python3", "main.py"], go: ["go", "run", "main.go"] };

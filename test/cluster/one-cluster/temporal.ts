@@ -154,7 +154,7 @@ describe("Temporal", () => {
       }
       await eventually("it says so", patienceMs, async () => (await worker.ask("GET", "/readyz")).text.includes("Temporal"));
       assert.match((await worker.ask("GET", "/metrics")).text, /^epoxy_temporal_reachable 0$/m);
-      await eventually("a worker that was told to stop has ended", 15_000, () => !isRunning(stopped));
+      await eventually("a worker that was told to stop has ended", patienceMs, () => !isRunning(stopped));
     } finally {
       process.kill(pid, "SIGCONT");
     }

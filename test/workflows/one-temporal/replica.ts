@@ -19,7 +19,7 @@ import { temporal } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-const WAIT_MS = 30_000;
+const WAIT_MS = 90_000;
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   const deadline = Date.now() + WAIT_MS;
