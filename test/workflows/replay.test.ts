@@ -14,9 +14,8 @@ test("recorded histories replay", async (t) => {
   const bundle = await workflowBundle();
   const files = readdirSync(histories).filter((file) => file.endsWith(".json"));
   assert.ok(files.length > 0);
-  for (const file of files) {
-    await t.test(file, () =>
-      Worker.runReplayHistory({ workflowBundle: bundle }, JSON.parse(readFileSync(new URL(file, histories), "utf8"))),
-    );
-  }
+  const recorded = files.map((file) => ({ workflowId: file, history: JSON.parse(readFileSync(new URL(file, histories), "utf8")) }));
+  const results = new Map();
+  for await (const result of Worker.runReplayHistories({ workflowBundle: bundle }, recorded)) results.set(result.workflowId, result);
+  for (const file of files) await t.test(file, () => assert.ifError(results.get(file).error));
 });
