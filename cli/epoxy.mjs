@@ -10,7 +10,9 @@ if (distIsCurrent()) {
     register();
   } catch (error) {
     if (error.code !== "ERR_MODULE_NOT_FOUND") throw error;
-    console.error("epoxy: the npm packages are not installed: run npm run setup first");
+    console.error(
+      "epoxy: this checkout is not set up yet. Run `npm start` to set it up and start a cluster, or `npm run setup` to only set it up.",
+    );
     process.exit(1);
   }
   await import("./main.ts");

@@ -158,7 +158,7 @@ function run(step, args) {
  * is kept. Packing without a compiler is an error.
  */
 function isInstallWithoutCompiler() {
-  const isInstall = ["ci", "install", "exec"].includes(process.env.npm_command ?? "");
+  const isInstall = ["ci", "install", "exec"].includes(process.env["npm_command"] ?? "");
   return isInstall && !existsSync(tsc);
 }
 

@@ -8,6 +8,7 @@ const wire = new URL("../protocol/wire/", import.meta.url);
 const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "previous-v1"];
 /** What later formats of the cluster add to published schemas. */
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1"];
+/** @type {Record<string, string[]>} */
 const additions = { v1: later, "records-v1": later };
 
 /** Types with handwritten readers and writers in scalars.ts, which check their ranges. */
@@ -38,6 +39,8 @@ const scalars = new Set([
 /**
  * Members of unions that are read directly into objects with a `kind`, as types.ts defines them. Most sent and stored data consists of
  * them, and a wrapper object for each would double the cost. Members of other unions get a wrapper with a tag.
+ *
+ * @type {Record<string, string>}
  */
 const kinds = {
   ExpectOneOf: "oneOf",
@@ -80,6 +83,8 @@ const kinds = {
  * The TypeScript code for one schema. The compiler's own output does not pass this repository's tsconfig, and reads lists of any length.
  * So it is changed: enums become unions of strings, each list gets its bound from bounds.ts, scalars come from scalars.ts, some members
  * of unions have a kind instead of a tag, and the runtime is bare.ts.
+ *
+ * @param {string} schema
  */
 export function generate(schema) {
   const source = transform(schema, { generator: "ts", useSafeInt: true, lib: true });
@@ -95,14 +100,18 @@ export function generate(schema) {
   return `${[head.join("\n"), ...body].join("\n\n").trimEnd()}\n`;
 }
 
+/**
+ * @param {string} block
+ * @param {ReadonlySet<string>} enums
+ */
 function adapt(block, enums) {
-  const [, kind, name] = /^export (type|function|enum) (\w+)/m.exec(block) ?? [];
+  const [, kind, name = ""] = /^export (type|function|enum) (\w+)/m.exec(block) ?? [];
   if (/^(export type \w+Safe = number\n?)+$/.test(block)) return "";
   if (kind === "type" && scalars.has(name)) return block.replace(/export type (\w+) = .*$/s, "export type $1 = scalars.$1");
   if (kind === "function" && scalars.has(name.replace(/^(read|write)/, ""))) return `export const ${name} = scalars.${name}`;
   if (kind === "enum")
     return block.replace(/export enum (\w+) \{(.*)\}/s, (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`);
-  return nameKinds(boundLists(block, name), name?.replace(/^(read|write)/, ""))
+  return nameKinds(boundLists(block, name), name.replace(/^(read|write)/, ""))
     .replace(/\b(\w+)\.([A-Z]\w*)\b/g, (all, alias, member) => (enums.has(alias) ? `"${member.toLowerCase()}"` : all))
     .replace(/\b(u?int)Safe\b/g, "number")
     .replace(/\bi64Safe\b/g, "bigint")
@@ -110,7 +119,10 @@ function adapt(block, enums) {
     .replace(/\bx\[i\]/g, "x[i]!");
 }
 
-/** @param name the name of the type that the block defines, reads or writes */
+/**
+ * @param {string} block
+ * @param {string} name the name of the type that the block defines, reads or writes
+ */
 function nameKinds(block, name) {
   const own = kinds[name];
   if (own !== undefined) {
@@ -133,19 +145,25 @@ function nameKinds(block, name) {
   );
 }
 
+/** @param {string} members */
 function stringsOf(members) {
-  return [...members.matchAll(/= "(\w+)"/g)].map((match) => `"${match[1].toLowerCase()}"`).join(" | ");
+  return [...members.matchAll(/= "(\w+)"/g)].map(([, name = ""]) => `"${name.toLowerCase()}"`).join(" | ");
 }
 
+/**
+ * @param {string} block
+ * @param {string} name
+ */
 function boundLists(block, name) {
   if (!/const len = |x\.length\)/.test(block)) return block;
-  const list = name?.replace(/^(read|write)/, "");
-  if (list === undefined) throw new Error(`this list has no name, so it can have no bound in bounds.ts:\n${block}`);
+  const list = name.replace(/^(read|write)/, "");
+  if (list === "") throw new Error(`this list has no name, so it can have no bound in bounds.ts:\n${block}`);
   return block
     .replace("const len = bare.readUintSafe(bc)", `const len = bare.readLength(bc, bounds.${list})`)
     .replace("bare.writeUintSafe(bc, x.length)", `bare.writeLength(bc, x.length, bounds.${list})`);
 }
 
+/** @param {string} name */
 function schemaOf(name) {
   const text = readFileSync(new URL(`${name}.bare`, wire), "utf8");
   return (additions[name] ?? []).reduce((schema, more) => extend(schema, readFileSync(new URL(`${more}.bare`, wire), "utf8")), text);
@@ -154,6 +172,9 @@ function schemaOf(name) {
 /**
  * The members of a union `MoreX` become members of the union X, if the schema has it. The definitions before `MoreX` are put before X, because
  * the compiler wants each type before its first use.
+ *
+ * @param {string} schema
+ * @param {string} more
  */
 function extend(schema, more) {
   const [head, ...parts] = more.split(/^type More(\w+) union \{\n(.*?)\n\}\n/gms);
@@ -180,6 +201,7 @@ for (const name of schemas) {
 }
 process.exitCode = stale === 0 ? 0 : 1;
 
+/** @param {URL} url */
 function read(url) {
   try {
     return readFileSync(url, "utf8");

@@ -2,4 +2,4 @@
 // then runs test/fuzz/main.ts.
 import { runAfterSetup } from "./run-after-setup.mjs";
 
-await runAfterSetup("fuzz", { node: ["--import", "tsx"], program: "test/fuzz/main.ts" });
+await runAfterSetup("test/fuzz/main.ts");

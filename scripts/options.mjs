@@ -3,20 +3,29 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 
-/** Prints the help and ends the process for `--help` (exit code 0) and for an unknown option (exit code 2). */
+/**
+ * Prints the help and ends the process for `--help` (exit code 0) and for an unknown option (exit code 2).
+ *
+ * @template {NonNullable<import("node:util").ParseArgsConfig["options"]>} const T
+ * @param {string} program the URL of the program's file
+ * @param {T} options
+ * @returns {ReturnType<typeof parseArgs<{ options: T }>>["values"]}
+ */
 export function readOptions(program, options) {
   try {
-    const { help, ...values } = parseArgs({ options: { ...options, help: { type: "boolean", short: "h", default: false } } }).values;
-    if (!help) return values;
+    const { values } = parseArgs({ options: { ...options, help: { type: "boolean", short: "h" } } });
+    if (!("help" in values)) return parseArgs({ options }).values;
     console.log(headComment(program));
     process.exit(0);
   } catch (error) {
-    if (!String(error.code).startsWith("ERR_PARSE_ARGS")) throw error;
-    console.error(`${error.message}\n\n${headComment(program)}`);
+    const { code, message } = /** @type {NodeJS.ErrnoException} */ (error);
+    if (!String(code).startsWith("ERR_PARSE_ARGS")) throw error;
+    console.error(`${message}\n\n${headComment(program)}`);
     process.exit(2);
   }
 }
 
+/** @param {string} program */
 function headComment(program) {
   const [, comment = ""] = /\/\*\*(.*?)\*\//s.exec(readFileSync(fileURLToPath(program), "utf8")) ?? [];
   return comment.replace(/^ \* ?/gm, "").trim();

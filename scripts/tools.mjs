@@ -1,54 +1,115 @@
-// Finds the other programs that Epoxy runs. Plain Node, because it is used before any package is installed.
+// Finds the other programs that Epoxy runs. It uses only Node's own modules, because it runs before any package is installed.
 import { spawnSync } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import { homedir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, isAbsolute, join } from "node:path";
 
-/** The user's folder for programs that the set-up downloads or builds. */
-export function cacheBin() {
-  return join(homedir(), ".cache", "epoxy", "bin");
+export const redisMajorMin = 7;
+/** The oldest version 1.N of Temporal's server. Older ones have updates turned off, which are needed to add a datacenter. */
+export const temporalMinorMin = 27;
+
+/** Epoxy's folder in the user's cache. The XDG specification says to ignore a relative path. */
+export function cacheFolder() {
+  const named = process.env["XDG_CACHE_HOME"] ?? "";
+  return join(isAbsolute(named) ? named : join(homedir(), ".cache"), "epoxy");
 }
 
-/** The full path of a program on PATH, or null. */
-export function onPath(name, path = process.env.PATH ?? "") {
+/** The folder of the programs that the set-up installs. */
+export function cacheBin() {
+  return join(cacheFolder(), "bin");
+}
+
+/**
+ * The full path of a program on PATH, or null.
+ *
+ * @param {string} name
+ */
+export function onPath(name, path = process.env["PATH"] ?? "") {
   for (const folder of path.split(delimiter)) {
     if (folder !== "" && isExecutable(join(folder, name))) return join(folder, name);
   }
   return null;
 }
 
-/** valkey-server, which is compatible and never too old, or redis-server. null: neither is on PATH. */
-export function findRedis() {
-  return onPath("valkey-server") ?? onPath("redis-server");
+/** Every Redis on PATH and in the cache, in the order of preference. Valkey is compatible and never too old, so it comes first. */
+export function redisCandidates() {
+  return [onPath("valkey-server"), onPath("redis-server"), onPath("valkey-server", cacheBin())].filter((path) => path !== null);
 }
 
-/** The Temporal CLI: the one in TEMPORAL_CLI, on PATH or in the cache, in this order. null: there is none. */
+/** The Temporal CLI in TEMPORAL_CLI if that is set, and otherwise those on PATH and in the cache. */
+export function temporalCandidates() {
+  const named = process.env["TEMPORAL_CLI"] ?? "";
+  if (named !== "") return isExecutable(named) ? [named] : [];
+  return [onPath("temporal"), onPath("temporal", cacheBin())].filter((path) => path !== null);
+}
+
+/** @param {string} version the output of `--version`, such as `Redis server v=7.0.15 sha=…` or `Valkey server v=8.0.1 …` */
+export function isRedisSupported(version) {
+  return Number(/\bv=(\d+)\./.exec(version)?.[1] ?? 0) >= redisMajorMin;
+}
+
+/**
+ * Checks the version of the embedded server, because some builds of the CLI report their own version as 0.0.0-DEV.
+ *
+ * @param {string} version the output of `--version`
+ */
+export function isTemporalSupported(version) {
+  return Number(/server 1\.(\d+)/i.exec(version)?.[1] ?? temporalMinorMin) >= temporalMinorMin;
+}
+
+/** The path of redis-server or valkey-server, or null. */
+export function findRedis() {
+  return preferSupported(redisCandidates(), isRedisSupported);
+}
+
+/** The path of the Temporal CLI, or null. */
 export function findTemporal() {
-  const named = process.env.TEMPORAL_CLI;
-  if (named !== undefined && named !== "") return isExecutable(named) ? named : null;
-  const cached = join(cacheBin(), "temporal");
-  return onPath("temporal") ?? (isExecutable(cached) ? cached : null);
+  // Release 0.1.0 installed it in ~/.cache whatever XDG_CACHE_HOME said.
+  const earlier = process.env["TEMPORAL_CLI"] ? null : onPath("temporal", join(homedir(), ".cache", "epoxy", "bin"));
+  return preferSupported(temporalCandidates(), isTemporalSupported) ?? earlier;
+}
+
+/**
+ * Skips a program on PATH that is too old, if the set-up installed another one. The last candidate is not run, which saves a process in the
+ * usual case.
+ *
+ * @param {readonly string[]} candidates
+ * @param {(version: string) => boolean} isSupported
+ */
+function preferSupported(candidates, isSupported) {
+  const preferred = candidates.slice(0, -1).find((path) => {
+    const version = outputOf(path, "--version");
+    return version !== null && isSupported(version);
+  });
+  return preferred ?? candidates.at(-1) ?? null;
 }
 
 /** The browser in CHROMIUM, or one with a usual name on PATH. It must run: some systems only have a stub. null: there is none. */
 export function findChromium() {
-  const named = process.env.CHROMIUM;
+  const named = process.env["CHROMIUM"];
   const found = named ? [named] : ["chromium", "chromium-browser", "google-chrome"].map((name) => onPath(name));
   return found.find((program) => program !== null && outputOf(program, "--version") !== null) ?? null;
 }
 
 /** The proxies for tests of the API. They are often installed in folders that are not on PATH. */
 export function findProxies() {
+  /** @param {string[]} names */
   const find = (...names) => names.flatMap((name) => onPath(name) ?? onPath(name, "/usr/sbin:/usr/local/sbin") ?? []).at(0) ?? null;
   return { nginx: find("nginx"), apache: find("apache2", "httpd") };
 }
 
-/** The output of a program. null: it cannot be run, or fails. */
+/**
+ * The output of a program. null: it cannot be run, or fails.
+ *
+ * @param {string} program
+ * @param {string[]} args
+ */
 export function outputOf(program, ...args) {
-  const { error, status, stdout } = spawnSync(program, args, { encoding: "utf8", timeout: 20_000 });
+  const { error, status, stdout } = spawnSync(program, args, { encoding: "utf8", timeout: 60_000 });
   return error === undefined && status === 0 ? stdout.trim() : null;
 }
 
+/** @param {string} file */
 function isExecutable(file) {
   try {
     accessSync(file, constants.X_OK);
@@ -62,6 +123,6 @@ function isExecutable(file) {
 export const nodeWanted = "20.19, 22.12 or newer";
 
 export function isNodeTooOld() {
-  const [major, minor] = process.versions.node.split(".").map(Number);
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   return major < 20 || (major === 20 && minor < 19) || major === 21 || (major === 22 && minor < 12);
 }

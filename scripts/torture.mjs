@@ -2,4 +2,4 @@
 // then runs test/torture/main.ts.
 import { runAfterSetup } from "./run-after-setup.mjs";
 
-await runAfterSetup("torture", { node: ["--import", "tsx"], program: "test/torture/main.ts" });
+await runAfterSetup("test/torture/main.ts");

@@ -8,6 +8,7 @@ import { asEpoxyUser, redisPasswords } from "../../cli/dev/redis-files.ts";
 import { createClient } from "../../client/client.ts";
 import { NothingHappened } from "../../client/errors.ts";
 import { askRedis } from "../../proposals/store/redis-probe.ts";
+import { cacheBin, onPath } from "../../scripts/tools.mjs";
 import { runCli } from "../cli/api-stub.ts";
 import { eventually, patienceMs } from "../support/api.ts";
 import { startCluster, type TestCluster } from "../support/cluster.ts";
@@ -85,7 +86,8 @@ describe("a Redis ACL without the lease prefix", () => {
   test("the upgrade step of the guide enables leases without a restart, and is saved", async () => {
     const [step, ...more] = blocksOf("docs/operating/install.md").filter(({ text }) => text.includes("ACL SETUSER epoxy"));
     assert.ok(step !== undefined && more.length === 0);
-    const atDevPort = `redis-cli() { command "$(command -v valkey-cli || type -P redis-cli)" -p ${new URL(viewOf(2).redis).port} "$@"; }`;
+    const cli = onPath("valkey-cli") ?? onPath("redis-cli") ?? onPath("valkey-cli", cacheBin());
+    const atDevPort = `redis-cli() { command "${cli}" -p ${new URL(viewOf(2).redis).port} "$@"; }`;
     execFileSync("bash", ["-euc", `${atDevPort}\n${step.text}`], { env: { ...process.env, OPERATOR_PASSWORD: redisPasswords.operator } });
     await untilGranted(2);
     await untilGranted(1);

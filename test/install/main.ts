@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import "./fresh-clone.ts";
 import { describeClientPackage, packageFolder } from "../support/client-package.ts";
 import { describeInstalled, root } from "../support/installed-package.ts";
 

@@ -3,14 +3,13 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { constants, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually } from "../support/api.ts";
+import { eventually, patienceMs } from "../support/api.ts";
 import { isRunning } from "../support/cluster.ts";
 
 const root = new URL("../../", import.meta.url);
-const patienceMs = 30_000;
 
 function newFolder(t: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-groups-"));
@@ -22,7 +21,7 @@ function newFolder(t: TestContext): string {
 const orderly = (name: string) => `
   const { writeFileSync } = require("node:fs");
   process.once("SIGTERM", () => setTimeout(() => { writeFileSync("${name}.ended", ""); process.exit(0); }, 300));
-  setTimeout(() => process.exit(1), 60_000);
+  setTimeout(() => process.exit(1), 600_000);
   writeFileSync("${name}.pid", String(process.pid));
 `;
 
@@ -46,10 +45,10 @@ for (const [signal, code] of [
       );
     }
     const program = `
-      import { endGroupsOnSignals, runGroup } from "${new URL("scripts/process-group.mjs", root).href}";
+      import { endGroupsOnSignals, runGroup } from "${new URL("scripts/test/process-group.mjs", root).href}";
       endGroupsOnSignals();
       const suites = ["a", "b"].map((name) => [process.execPath, \`${folder}/suite-\${name}.cjs\`]);
-      await Promise.all(suites.map((words) => runGroup(words, { minutesMax: 1, quiet: true })));
+      await Promise.all(suites.map((words) => runGroup(words)));
       console.log("goes on");
     `;
     const child = spawn(process.execPath, ["--input-type=module", "--eval", program], { stdio: ["ignore", "pipe", "inherit"] });
@@ -69,21 +68,11 @@ for (const [signal, code] of [
   });
 }
 
-test("what is patient leaves the processors to others", async () => {
-  const patient = "setInterval(() => os.getPriority() > 0 && process.exit(os.getPriority()), 20)";
-  const program = `
-    import { runGroup } from "${new URL("scripts/process-group.mjs", root).href}";
-    const { code } = await runGroup([process.execPath, "--eval", "${patient}"], { minutesMax: 1, quiet: true, patient: true });
-    process.exit(code);
-  `;
-  const child = spawn(process.execPath, ["--input-type=module", "--eval", program], { stdio: "inherit" });
-  assert.deepEqual(await once(child, "exit"), [constants.priority.PRIORITY_LOW, null]);
-});
-
 for (const [script, file] of [
   ["test", "scripts/test.mjs"],
   ["demo", "scripts/demo.mjs"],
-  ["dev", "cli/epoxy.mjs"],
+  ["dev", "scripts/start.mjs"],
+  ["start", "scripts/start.mjs"],
 ] as const)
   test(`a signal to npm reaches what \`npm run ${script}\` runs, and not only the shell between`, (t) => signalled(t, script, file));
 
@@ -103,5 +92,5 @@ async function signalled(t: TestContext, script: string, file: string): Promise<
   });
   npm.kill("SIGTERM");
   await once(npm, "exit");
-  await eventually("it has ended", 5_000, async () => !pids.some(isRunning));
+  await eventually("it has ended", patienceMs, async () => !pids.some(isRunning));
 }

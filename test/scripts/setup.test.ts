@@ -1,84 +1,230 @@
+/**
+ * Where the set-up takes its programs from. Shell scripts stand in for the package managers, which need the network: `npm run test:install`
+ * runs a real one.
+ */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import * as fs from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { describe, test } from "node:test";
-import { downloadTemporal, majorVersion, sameVersions } from "../../scripts/setup.mjs";
-import { onPath, outputOf } from "../../scripts/tools.mjs";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { installPrograms } from "../../scripts/setup/install-programs.mjs";
+import { redis, temporal } from "../../scripts/setup/programs.mjs";
+import { createProgress } from "../../scripts/setup/progress.mjs";
+import { cacheFolder, findRedis, findTemporal, isRedisSupported, onPath, outputOf } from "../../scripts/tools.mjs";
+import { eventually, patienceMs } from "../support/api.ts";
 
-describe("npm ci is needed unless what is installed is what is locked", () => {
-  const root = { version: "0.1.0" };
-  const a = { version: "1.0.0" };
-  const cases: {
-    name: string;
-    wanted: Parameters<typeof sameVersions>[0];
-    installed: Parameters<typeof sameVersions>[1];
-    same: boolean;
-  }[] = [
-    { name: "the same", wanted: { "": root, "node_modules/a": a }, installed: { "node_modules/a": a }, same: true },
-    { name: "one is missing", wanted: { "": root, "node_modules/a": a }, installed: {}, same: false },
-    { name: "another version", wanted: { "node_modules/a": a }, installed: { "node_modules/a": { version: "1.0.1" } }, same: false },
-    { name: "one too many", wanted: { "": root }, installed: { "node_modules/a": a }, same: false },
-    { name: "another platform's binary is missing", wanted: { "node_modules/a": { ...a, optional: true } }, installed: {}, same: true },
-    {
-      name: "an optional one that only this platform's registry has",
-      wanted: { "": root },
-      installed: { "node_modules/a": { ...a, optional: true } },
-      same: true,
-    },
-    {
-      name: "an optional one of another version",
-      wanted: { "node_modules/a": { ...a, optional: true } },
-      installed: { "node_modules/a": { version: "2.0.0" } },
-      same: false,
-    },
-  ];
-  for (const { name, wanted, installed, same } of cases) {
-    test(name, () => assert.equal(sameVersions(wanted, installed), same));
-  }
-});
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const valkeyVersion = "echo 'Valkey server v=9.1.0'";
+const temporalVersion = "echo 'temporal version 0.0.0-DEV (Server 1.31.0, UI 2.49.1)'";
+
+function writeProgram(path, body) {
+  fs.mkdirSync(dirname(path), { recursive: true });
+  fs.writeFileSync(path, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+  return path;
+}
+
+/** Gives this process an empty home, and a PATH with only basic tools. */
+function newMachine(t) {
+  const folder = fs.mkdtempSync(join(tmpdir(), "epoxy-setup-"));
+  const [bin, home, cache, log, made] = ["bin", "home", "a cache", "log", "made"].map((name) => join(folder, name));
+  for (const each of [bin, home]) fs.mkdirSync(each);
+  for (const name of ["cp", "env", "gzip", "mkdir", "sleep", "tar"]) fs.symlinkSync(onPath(name), join(bin, name));
+  for (const name of redis.files) writeProgram(join(made, name), valkeyVersion);
+  writeProgram(join(made, "temporal"), temporalVersion);
+  fs.writeFileSync(log, "");
+  const before = { ...process.env };
+  Object.assign(process.env, { PATH: bin, HOME: home, XDG_CACHE_HOME: cache, TEMPORAL_CLI: "", TEMPORAL_ADDRESS: "" });
+  t.after(() => {
+    for (const name of Object.keys(process.env)) delete process.env[name];
+    Object.assign(process.env, before);
+    fs.rmSync(folder, { recursive: true, force: true });
+  });
+  const add = (name, body) => writeProgram(join(bin, name), `echo "${name} $*" >> "${log}"\n${body}`);
+  // Otherwise the set-up would find a real Go outside PATH.
+  writeProgram(join(bin, "go"), "echo go version go1.20");
+  const calls = () => fs.readFileSync(log, "utf8").split("\n").slice(0, -1);
+  const install = async (archives = [null, null]) => {
+    const progress = createProgress({ write: (text) => fs.appendFileSync(log, text) });
+    const programs = [redis, temporal].map((program, i) => ({ ...program, archive: archives[i] }));
+    return installPrograms({ progress, signal: new AbortController().signal }, programs);
+  };
+  return { folder, bin, home, made, cached: (name) => join(cache, "epoxy", "bin", name), add, calls, install };
+}
+
+const condaCreate = (made) => `while [ "$1" != --prefix ]; do shift; done; mkdir -p "$2"; cp -r "${made}" "$2/bin"`;
+const pathsOf = (searches) => searches.map(({ path }) => path);
+
+/** Serves the programs as one archive, with the publisher's checksum beside it. */
+async function serveArchive(t, machine) {
+  const archive = execFileSync("tar", ["-czf", "-", "-C", machine.folder, "made"]);
+  const sha256 = createHash("sha256").update(archive).digest("hex");
+  const published = { sha256 };
+  const server = createServer(({ url }, response) => response.end(url.endsWith(".sha256") ? `${published.sha256}  a.tar.gz\n` : archive));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${server.address().port}/a.tar.gz`, folder: "made", sha256, published };
+}
 
 test("the version of Redis and of Valkey is read", () => {
-  assert.equal(majorVersion("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64"), 7);
-  assert.equal(majorVersion("Valkey server v=8.1.0 sha=00000000:0"), 8);
-  assert.equal(majorVersion("command not found"), null);
+  assert.equal(isRedisSupported("Redis server v=7.0.15 sha=00000000:0 malloc=jemalloc-5.3.0 bits=64"), true);
+  assert.equal(isRedisSupported("Valkey server v=10.1.0 sha=00000000:0"), true);
+  assert.equal(isRedisSupported("Redis server v=6.2.6"), false);
+  assert.equal(isRedisSupported("command not found"), false);
 });
 
-test("a program is found on PATH only where it can be run", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-path-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const program = join(folder, "some-program");
-  assert.equal(onPath("some-program", folder), null);
-  writeFileSync(program, "#!/bin/sh\necho here\n");
-  chmodSync(program, 0o644);
-  assert.equal(onPath("some-program", folder), null);
-  chmodSync(program, 0o755);
-  assert.equal(onPath("some-program", `:${folder}`), program);
+test("a program is found on PATH only if it can be run", (t) => {
+  const { bin } = newMachine(t);
+  const program = writeProgram(join(bin, "some-program"), "echo here");
+  assert.equal(onPath("some-program", `:${bin}`), program);
   assert.equal(outputOf(program), "here");
-  assert.equal(outputOf(join(folder, "no-program")), null);
+  fs.chmodSync(program, 0o644);
+  assert.equal(onPath("some-program", bin), null);
+  assert.equal(outputOf(join(bin, "no-program")), null);
 });
 
-test("a downloaded Temporal CLI runs only if it is the one of the release", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-download-"));
-  const { PATH, HOME } = process.env;
-  t.after(() => {
-    Object.assign(process.env, { PATH, HOME });
-    rmSync(folder, { recursive: true, force: true });
-  });
-  const [archive, ran, bin] = ["a.tar.gz", "ran", "bin"].map((name) => join(folder, name)) as [string, string, string];
-  mkdirSync(bin);
-  writeFileSync(join(folder, "temporal"), `#!/bin/sh\ntouch "${ran}"\n`, { mode: 0o755 });
-  execFileSync("tar", ["-czf", archive, "-C", folder, "temporal"]);
-  // The last two arguments are the file and the URL.
-  writeFileSync(join(bin, "curl"), `#!/bin/sh\nwhile [ $# -gt 2 ]; do shift; done\ncp "${archive}" "$1"\n`, { mode: 0o755 });
-  Object.assign(process.env, { PATH: `${bin}:${PATH}`, HOME: folder });
+test("the cache follows an absolute XDG_CACHE_HOME, and a Temporal CLI in ~/.cache is still found", (t) => {
+  const { folder, home } = newMachine(t);
+  assert.equal(cacheFolder(), join(folder, "a cache", "epoxy"));
+  const earlier = writeProgram(join(home, ".cache", "epoxy", "bin", "temporal"), temporalVersion);
+  assert.equal(findTemporal(), earlier);
+  process.env.XDG_CACHE_HOME = "relative";
+  assert.equal(cacheFolder(), join(home, ".cache", "epoxy"));
+});
 
-  assert.equal(await downloadTemporal(), null);
-  assert.equal(existsSync(ran), false);
-  const sum = createHash("sha256").update(readFileSync(archive)).digest("hex");
-  const sums = Object.fromEntries(["linux_amd64", "linux_arm64", "darwin_amd64", "darwin_arm64"].map((name) => [name, sum]));
-  assert.equal(await downloadTemporal(sums), join(folder, ".cache", "epoxy", "bin", "temporal"));
-  assert.ok(existsSync(ran));
+test("PATH comes before the cache, and then nothing is installed or printed", async (t) => {
+  const machine = newMachine(t);
+  machine.add("micromamba", "exit 1");
+  const onThePath = writeProgram(join(machine.bin, "redis-server"), "echo 'Redis server v=7.0.15'");
+  writeProgram(machine.cached("valkey-server"), valkeyVersion);
+  writeProgram(machine.cached("temporal"), temporalVersion);
+  assert.deepEqual(pathsOf(await machine.install()), [onThePath, machine.cached("temporal")]);
+  assert.deepEqual(machine.calls(), []);
+});
+
+for (const client of ["curl", "fetch"]) {
+  test(`the download comes before conda-forge, with ${client}`, { skip: client === "curl" && onPath("curl") === null }, async (t) => {
+    const curl = onPath("curl");
+    const machine = newMachine(t);
+    if (client === "curl") fs.symlinkSync(curl, join(machine.bin, "curl"));
+    process.env.no_proxy = "127.0.0.1";
+    machine.add("micromamba", "exit 1");
+    const archive = await serveArchive(t, machine);
+    const searches = await machine.install([{ ...archive, sha256: null }, archive]);
+    assert.deepEqual(pathsOf(searches), ["valkey-server", "temporal"].map(machine.cached));
+    assert.deepEqual(machine.calls(), ["Setting up Epoxy. The first time takes about a minute."]);
+    assert.deepEqual([fs.readdirSync(cacheFolder()), fs.readdirSync(machine.home)], [["bin"], []]);
+  });
+}
+
+test("a download with a wrong checksum is not run", async (t) => {
+  const machine = newMachine(t);
+  for (const name of [...redis.files, "temporal"]) writeProgram(join(machine.made, name), `mkdir "${machine.home}/ran"`);
+  const archive = await serveArchive(t, machine);
+  archive.published.sha256 = "0".repeat(64);
+  const searches = await machine.install([null, "1".repeat(64)].map((sha256) => ({ ...archive, sha256 })));
+  assert.deepEqual(pathsOf(searches), [null, null]);
+  for (const { failures } of searches) assert.match([...failures][0], /^download: .* has the SHA-256 \w+, but the release has [01]{64}$/);
+  assert.deepEqual(fs.readdirSync(machine.home), []);
+});
+
+for (const manager of ["micromamba", "mamba", "conda", "pixi"]) {
+  test(`${manager} installs both programs in one call, and they replace those on PATH that are too old`, async (t) => {
+    const machine = newMachine(t);
+    const pixi = `mkdir -p "$PIXI_HOME/envs/epoxy"; cp -r "${machine.made}" "$PIXI_HOME/envs/epoxy/bin"`;
+    machine.add(manager, manager === "pixi" ? pixi : condaCreate(machine.made));
+    machine.add("apt-get", "exit 1");
+    writeProgram(join(machine.bin, "redis-server"), "echo 'Redis server v=6.0.16'");
+    writeProgram(join(machine.bin, "temporal"), "echo 'temporal version 0.13.0 (server 1.24.1)'");
+    const expected = ["valkey-server", "temporal"].map(machine.cached);
+    assert.deepEqual(pathsOf(await machine.install()), expected);
+    assert.deepEqual([findRedis(), findTemporal()], expected);
+    const [, ...calls] = machine.calls();
+    assert.equal(calls.length, 1);
+    assert.match(calls[0], /conda-forge .*valkey-server=\S+ temporalio-cli=\S+$/);
+  });
+}
+
+test("the system's package manager and Go come last, and are announced first", { skip: process.platform !== "linux" }, async (t) => {
+  const machine = newMachine(t);
+  machine.add("micromamba", "echo no network; exit 1");
+  writeProgram(join(machine.bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
+  machine.add("apt-get", `[ "$1" = update ] || cp "${machine.made}/valkey-server" "${machine.bin}/redis-server"`);
+  machine.add("go", `if [ "$1" = version ]; then echo go version go1.26.0; else cp "${machine.made}/temporal" "$GOBIN"; fi`);
+  assert.deepEqual(pathsOf(await machine.install()), [join(machine.bin, "redis-server"), machine.cached("temporal")]);
+  assert.deepEqual(
+    machine.calls().map((line) => line.split(" ", 2).join(" ")),
+    [
+      "Setting up",
+      ...Array(3).fill("micromamba create"),
+      ...["Installing system-wide:", "apt-get update", "apt-get install"],
+      ...["go version", "Building the", "go install"],
+    ],
+  );
+  assert.deepEqual(fs.readdirSync(cacheFolder()), ["bin"]);
+});
+
+test("a Temporal CLI that TEMPORAL_CLI names is not replaced", async (t) => {
+  const machine = newMachine(t);
+  machine.add("micromamba", condaCreate(machine.made));
+  process.env.TEMPORAL_CLI = "/no/temporal";
+  const [, search] = await machine.install();
+  assert.match([...search.failures].join(), /^TEMPORAL_CLI names \/no\/temporal/);
+  assert.equal(fs.existsSync(machine.cached("temporal")), false);
+});
+
+/** A checkout without node_modules. Its downloads fail. */
+function newCheckout(machine) {
+  const checkout = join(machine.folder, "checkout");
+  for (const path of ["scripts", "cli/epoxy.mjs", "package.json", "npm-shrinkwrap.json", "tsconfig.build.json"]) {
+    fs.cpSync(join(root, path), join(checkout, path), { recursive: true });
+  }
+  machine.add("curl", "echo 'curl: (6) Could not resolve host'; exit 6");
+  return checkout;
+}
+
+test("one message names all that is missing, and how to install it", (t) => {
+  const machine = newMachine(t);
+  machine.add("npm", "echo 'npm error code ENOTFOUND'; exit 1");
+  const { status, stdout, stderr } = spawnSync(process.execPath, [join(newCheckout(machine), "scripts/start.mjs")], { encoding: "utf8" });
+  assert.deepEqual([status, stdout], [1, ""]);
+  const [, packages, noRedis, noTemporal] = stderr.split("\n\n");
+  assert.match(packages, /npm packages are missing.*registry.*ENOTFOUND/s);
+  assert.match(noRedis, /^Missing: Redis.*https:.*none of micromamba, mamba, conda, pixi is on PATH/s);
+  assert.match(noTemporal, /^Missing: the Temporal CLI.*https:.*Could not resolve host.*Go 1.25 or newer is not installed/s);
+});
+
+test("`epoxy` before the set-up says what to run", (t) => {
+  const { status, stderr } = spawnSync(process.execPath, [join(newCheckout(newMachine(t)), "cli/epoxy.mjs"), "dev"], { encoding: "utf8" });
+  assert.equal(status, 1);
+  assert.match(stderr, /Run `npm start`/);
+});
+
+test("packages and programs are installed at the same time, and a signal leaves no partial installation", async (t) => {
+  const machine = newMachine(t);
+  for (const name of ["npm", "micromamba"]) machine.add(name, "exec sleep 600");
+  const child = spawn(process.execPath, [join(newCheckout(machine), "scripts/start.mjs")], { stdio: "ignore" });
+  t.after(() => child.kill());
+  await eventually("both run", patienceMs, () =>
+    ["npm", "micromamba"].every((name) => machine.calls().some((line) => line.startsWith(name))),
+  );
+  child.kill("SIGTERM");
+  assert.deepEqual(await once(child, "exit"), [143, null]);
+  assert.deepEqual(fs.readdirSync(cacheFolder(), { recursive: true }), ["bin"]);
+});
+
+test("on a terminal the progress is one line, which is erased at the end", async (t) => {
+  newMachine(t);
+  process.env.TERM = "xterm";
+  const written = [];
+  const progress = createProgress({ isTTY: true, columns: 50, write: (text) => written.push(text) });
+  await progress.during("npm packages", () => progress.during("a step with a very long name", async () => undefined));
+  progress.end();
+  assert.match(written[1], /Setting up \(\d+ s\): npm packages, a step/);
+  assert.ok(written.every((text) => text.startsWith("\r\x1b[K") && !text.includes("\n") && text.length < 4 + 50));
+  assert.equal(written.at(-1), "\r\x1b[K");
 });

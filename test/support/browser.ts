@@ -10,7 +10,7 @@ const screenshots = fileURLToPath(new URL("../screenshots/", import.meta.url));
 const pageMs = 60_000;
 
 /** For `skip`: false where there is a browser, else why the test cannot run. */
-export const noBrowser: string | false = findChromium() === null ? "Chromium is missing: npm test installs it where it can" : false;
+export const noBrowser: string | false = findChromium() === null ? "Chromium is missing: npm run setup -- --test-tools installs it" : false;
 
 export type TestPage = {
   readonly page: Page;

@@ -9,7 +9,8 @@ import { findProxies } from "../../scripts/tools.mjs";
 import { until } from "./memory-cluster.ts";
 
 const { nginx, apache } = findProxies();
-const missing = (program: string | null, name: string) => program === null && `${name} is missing: npm test installs it where it can`;
+const missing = (program: string | null, name: string) =>
+  program === null && `${name} is missing: npm run setup -- --test-tools installs it`;
 
 /** For `skip`: false where the program is there, else why the test cannot run. */
 export const noNginx: string | false = missing(nginx, "nginx");

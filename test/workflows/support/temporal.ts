@@ -1,20 +1,14 @@
 /** A real Temporal dev server for workflow tests. */
-import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import { homedir } from "node:os";
-import { delimiter, join } from "node:path";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { historyToJSON } from "@temporalio/common/lib/proto-utils.js";
 import { TestWorkflowEnvironment } from "@temporalio/testing";
 import { DefaultLogger, Runtime } from "@temporalio/worker";
+import { findTemporal } from "../../../scripts/tools.mjs";
 import { searchAttributes } from "../../../workflows/messages.ts";
 
-/** TEMPORAL_CLI, else `temporal` on PATH, else the copy that the set-up keeps. */
 export function temporalCli(): string {
-  const env = process.env as { TEMPORAL_CLI?: string; PATH?: string };
-  const folders = (env.PATH ?? "").split(delimiter).map((folder) => join(folder, "temporal"));
-  const found = [env.TEMPORAL_CLI ?? "", ...folders, join(homedir(), ".cache", "epoxy", "bin", "temporal")].find(
-    (path) => path !== "" && existsSync(path),
-  );
-  if (found === undefined) throw new Error("no Temporal CLI: run `npm run setup`, or set TEMPORAL_CLI to its path");
+  const found = findTemporal();
+  if (found === null) throw new Error("no Temporal CLI: run `npm run setup`, or set TEMPORAL_CLI to its path");
   return found;
 }
 

@@ -1,0 +1,60 @@
+// Installs the npm packages of the lock file.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { messageOf, root, run } from "./run.mjs";
+
+/** @typedef {Readonly<Record<string, { version?: string, optional?: boolean, devOptional?: boolean }>>} Packages by their path */
+
+// The log level is explicit, because `npm run -s` would suppress the error code that is looked for below.
+const flags = ["--loglevel=error", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
+
+/** @param {import("./run.mjs").Job} job */
+export async function installPackages(job) {
+  if (packagesAreCurrent()) return;
+  await job.progress.during("npm packages", async () => {
+    try {
+      await run(job, ["npm", "ci", ...flags]);
+    } catch (error) {
+      if (!/npm (error|ERR!) code EUSAGE/.test(messageOf(error))) throw error;
+      // Some registries lack the optional binaries of other platforms, and `npm ci` fails if its list differs from the lock file.
+      // `npm install` uses the same versions, but accepts that.
+      await run(job, ["npm", "install", "--no-save", ...flags]);
+    }
+  });
+}
+
+/** npm writes node_modules/.package-lock.json last, so an interrupted install never looks complete. */
+function packagesAreCurrent() {
+  const wanted = lockedVersions(join(root, "npm-shrinkwrap.json"));
+  const installed = lockedVersions(join(root, "node_modules", ".package-lock.json"));
+  return wanted !== null && installed !== null && sameVersions(wanted, installed);
+}
+
+/**
+ * @param {string} file
+ * @returns {Packages | null}
+ */
+function lockedVersions(file) {
+  try {
+    return JSON.parse(readFileSync(file, "utf8")).packages;
+  } catch {
+    return null;
+  }
+}
+
+/**
+ * Optional packages, such as binaries for other platforms, may be missing on either side. All others must be there in the right version.
+ *
+ * @param {Packages} wanted
+ * @param {Packages} installed
+ */
+export function sameVersions(wanted, installed) {
+  for (const [path, entry] of Object.entries(wanted)) {
+    if (path === "") continue;
+    const found = installed[path];
+    if (found === undefined ? entry.optional !== true && entry.devOptional !== true : found.version !== entry.version) return false;
+  }
+  return Object.entries(installed).every(
+    ([path, entry]) => wanted[path] !== undefined || entry.optional === true || entry.devOptional === true,
+  );
+}

@@ -1,0 +1,85 @@
+// The programs that a local cluster needs, and the pinned versions that the set-up installs.
+import { isRedisSupported, isTemporalSupported, redisCandidates, redisMajorMin, temporalCandidates, temporalMinorMin } from "../tools.mjs";
+
+/**
+ * @typedef {object} Archive a gzipped tar file
+ * @property {string} url
+ * @property {string} folder the folder in it that has the programs; empty for its top level
+ * @property {string | null} sha256 null: the publisher's file `URL.sha256` has it
+ *
+ * @typedef {object} Program
+ * @property {string} title its name in messages
+ * @property {readonly string[]} files its name in the cache and in a conda environment, and the tools that come with it
+ * @property {string} wanted the versions that work
+ * @property {string} how how a user installs it
+ * @property {() => readonly string[]} candidates the copies that are installed
+ * @property {(version: string) => boolean} isSupported
+ * @property {Archive | null} archive the official download for this platform
+ * @property {string} conda its package on conda-forge
+ * @property {string} brew its Homebrew formula
+ * @property {string} [apt] its Debian package
+ * @property {string} [go] its Go package
+ * @property {string} [variable] the environment variable with which a user chooses a copy
+ */
+
+const platform = `${process.platform}_${process.arch}`;
+
+const valkeyVersion = "9.0.7";
+/** Valkey publishes binaries for Linux only. Those for Ubuntu 22.04 also run on other distributions with glibc 2.35 and OpenSSL 3. */
+const valkeyBuild = { linux_x64: "jammy-x86_64", linux_arm64: "jammy-arm64" }[platform];
+
+/** @type {Program} */
+export const redis = {
+  title: "Redis",
+  files: ["valkey-server", "valkey-cli"],
+  wanted: `Redis ${redisMajorMin} or newer, or Valkey`,
+  how: "Install redis-server or valkey-server on PATH: https://valkey.io/topics/installation/",
+  candidates: redisCandidates,
+  isSupported: isRedisSupported,
+  archive:
+    valkeyBuild === undefined
+      ? null
+      : {
+          url: `https://download.valkey.io/releases/valkey-${valkeyVersion}-${valkeyBuild}.tar.gz`,
+          folder: `valkey-${valkeyVersion}-${valkeyBuild}/bin`,
+          sha256: null,
+        },
+  conda: "valkey-server=9.1",
+  brew: "valkey",
+  apt: "redis-server",
+};
+
+const temporalVersion = "1.5.1";
+/** The SHA-256 of each archive is that of the release's checksums.txt. */
+const temporalBuild = {
+  darwin_x64: { name: "darwin_amd64", sha256: "bbb73e2a31135abe50a1f1cdb35030c42961df618e8ce9c60ae89f201540c5d9" },
+  darwin_arm64: { name: "darwin_arm64", sha256: "cca01b7ea35ad56e2a328d9ae596bf716bd22313ef63c7a761c88354457c2415" },
+  linux_x64: { name: "linux_amd64", sha256: "ddc95e08b0b076efd4ea9733a3f488eb7d2be875f8834e616cd2a37358b4852d" },
+  linux_arm64: { name: "linux_arm64", sha256: "bd1b0db9f18b051026de8bf6cc1505f2510f14bbb7a8b9a4a91fff46c77454f5" },
+}[platform];
+
+/**
+ * The CLI includes the development server and the Web UI.
+ *
+ * @type {Program}
+ */
+export const temporal = {
+  title: "the Temporal CLI",
+  files: ["temporal"],
+  wanted: `with Temporal Server 1.${temporalMinorMin} or newer`,
+  how: "Install temporal on PATH, or name it in TEMPORAL_CLI: https://docs.temporal.io/cli",
+  candidates: temporalCandidates,
+  isSupported: isTemporalSupported,
+  archive:
+    temporalBuild === undefined
+      ? null
+      : {
+          url: `https://github.com/temporalio/cli/releases/download/v${temporalVersion}/temporal_cli_${temporalVersion}_${temporalBuild.name}.tar.gz`,
+          folder: "",
+          sha256: temporalBuild.sha256,
+        },
+  conda: "temporalio-cli=1.7",
+  brew: "temporal",
+  go: `github.com/temporalio/cli/cmd/temporal@v${temporalVersion}`,
+  variable: "TEMPORAL_CLI",
+};

@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { sameVersions } from "../../scripts/setup/packages.mjs";
+
+describe("npm ci is needed unless what is installed is what is locked", () => {
+  const root = { version: "0.1.0" };
+  const a = { version: "1.0.0" };
+  const cases: {
+    name: string;
+    wanted: Parameters<typeof sameVersions>[0];
+    installed: Parameters<typeof sameVersions>[1];
+    same: boolean;
+  }[] = [
+    { name: "the same", wanted: { "": root, "node_modules/a": a }, installed: { "node_modules/a": a }, same: true },
+    { name: "one is missing", wanted: { "": root, "node_modules/a": a }, installed: {}, same: false },
+    { name: "another version", wanted: { "node_modules/a": a }, installed: { "node_modules/a": { version: "1.0.1" } }, same: false },
+    { name: "one too many", wanted: { "": root }, installed: { "node_modules/a": a }, same: false },
+    { name: "another platform's binary is missing", wanted: { "node_modules/a": { ...a, optional: true } }, installed: {}, same: true },
+    {
+      name: "an optional one that only this platform's registry has",
+      wanted: { "": root },
+      installed: { "node_modules/a": { ...a, optional: true } },
+      same: true,
+    },
+    {
+      name: "an optional one of another version",
+      wanted: { "node_modules/a": { ...a, optional: true } },
+      installed: { "node_modules/a": { version: "2.0.0" } },
+      same: false,
+    },
+  ];
+  for (const { name, wanted, installed, same } of cases) {
+    test(name, () => assert.equal(sameVersions(wanted, installed), same));
+  }
+});
