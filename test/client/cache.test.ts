@@ -1,22 +1,16 @@
-/** `client.cache` over the real routes of three datacenters in this process. */
+/** `client.cache` over the real routes of three datacenters in virtual time. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { type Cache, createClient, type KeyAnswer, NothingHappened } from "../../client/client.ts";
+import { type Cache, type KeyAnswer, NothingHappened } from "../../client/client.ts";
 import type { Key } from "../../protocol/types.ts";
-import { freeUrl, startStub } from "../cli/api-stub.ts";
-import { fakeApp } from "../server/fake-replica.ts";
-import { formed, set, until } from "../support/memory-cluster.ts";
+import { virtualClient } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
+import { virtualDatacenters, virtualServer, virtualStub } from "../support/virtual-servers.ts";
 
 async function connect(t: TestContext) {
-  const cluster = await formed(t);
-  const apps = [1, 2, 3].map((site) => fakeApp({ replica: cluster.replica(site), store: cluster.process(site).store }).app);
-  const urls = await Promise.all(apps.map((app) => app.listen({ host: "127.0.0.1", port: 0 })));
-  const client = createClient({ endpoints: urls });
-  t.after(async () => {
-    await client.close();
-    await Promise.all(apps.map((app) => app.close()));
-  });
-  return { cluster, apps, urls, client };
+  const { cluster, servers } = await virtualDatacenters(t);
+  return { cluster, servers, client: virtualClient(t, { endpoints: servers.map(({ url }) => url) }) };
 }
 const valuesOf = (cache: Cache) => Object.fromEntries([...cache.entries()].map(({ key, value }) => [key, value]));
 
@@ -41,15 +35,15 @@ test("has every write that was answered before it was made, and then each new on
   assert.deepEqual(cache.get("a/0"), { key: "a/0", value: "new", version: 2 });
   assert.deepEqual([cache.get("a/1"), cache.get("b")], [null, null]);
 
-  const writtenMs = performance.now();
+  const writtenMs = virtualClock.monotonicMs();
   await cluster.propose(2, set("a/2", "last"));
-  await until("it is young enough", () => cache.ageMs() < performance.now() - writtenMs);
+  await until("it is young enough", () => cache.ageMs() < virtualClock.monotonicMs() - writtenMs);
   assert.equal(cache.get("a/2")?.value, "last");
   cache.end();
 });
 
 test("moves on where its datacenter is lost, and where that has lost the others, and says how old it is meanwhile", async (t) => {
-  const { cluster, apps, client } = await connect(t);
+  const { cluster, servers, client } = await connect(t);
   await cluster.propose(1, set("a/gone", "1"));
   await cluster.propose(1, set("a/same", "1"));
   const changes: (readonly [unknown, unknown])[] = [];
@@ -59,10 +53,10 @@ test("moves on where its datacenter is lost, and where that has lost the others,
   cluster.isolate(1);
   await cluster.propose(2, { kind: "delete", key: "a/gone" as Key });
   await cluster.propose(2, set("a/new", "1"));
-  const lostMs = performance.now();
-  await until("it is older than that", () => cache.ageMs() >= performance.now() - lostMs);
+  const lostMs = virtualClock.monotonicMs();
+  await until("it is older than that", () => cache.ageMs() >= virtualClock.monotonicMs() - lostMs);
   assert.deepEqual(valuesOf(cache), { "a/gone": "1", "a/same": "1" }, "it keeps what it has");
-  await until("it has moved", () => cache.ageMs() < performance.now() - lostMs);
+  await until("it has moved", () => cache.ageMs() < virtualClock.monotonicMs() - lostMs);
   assert.deepEqual(valuesOf(cache), { "a/new": "1", "a/same": "1" });
   assert.deepEqual(
     changes,
@@ -74,18 +68,17 @@ test("moves on where its datacenter is lost, and where that has lost the others,
   );
 
   cluster.heal();
-  const [, second, third] = apps;
-  await second?.close();
+  servers[1].isListening = false;
+  await servers[1].app.close();
   await cluster.propose(3, set("a/new", "2"));
   await until("it has the next one", () => cache.get("a/new")?.value === "2");
-  assert.ok(third !== undefined);
 });
 
 test("a request that is refused, and datacenters that cannot be reached, end it at once or in time", async (t) => {
   const older = { code: "badRequest", message: "not known here", where: "query" };
-  const stub = await startStub(() => ({ status: 400, body: { error: older } }));
-  const [refused, away] = [createClient({ endpoints: [stub.url] }), createClient({ endpoints: [await freeUrl(), await freeUrl()] })];
-  t.after(() => Promise.all([refused.close(), away.close(), stub.close()]));
+  const stub = virtualStub(t, () => ({ status: 400, body: { error: older } }));
+  const refused = virtualClient(t, { endpoints: [stub.url] });
+  const away = virtualClient(t, { endpoints: ["http://down-1.test", "http://down-2.test"] });
   await assert.rejects(
     refused.cache("a"),
     (thrown) => thrown instanceof NothingHappened && /does not know progress: upgrade/.test(thrown.message),
@@ -96,26 +89,23 @@ test("a request that is refused, and datacenters that cannot be reached, end it 
 
 test("a running cache that is rejected reports that once, keeps its keys, and recovers when it is accepted again", async (t) => {
   const cluster = await formed(t);
-  const { app } = fakeApp({ replica: cluster.replica(1), store: cluster.process(1).store });
   let isRevoked = false;
   let rejections = 0;
-  app.addHook("onRequest", async (_request, reply) => {
-    if (!isRevoked) return;
-    rejections++;
-    await reply.code(401).send({ error: { code: "unauthenticated", message: "unknown token" } });
-  });
-  const client = createClient({ endpoints: [await app.listen({ host: "127.0.0.1", port: 0 })], timeoutMs: 60_000 });
-  t.after(async () => {
-    await client.close();
-    await app.close();
-  });
+  const server = await virtualServer(t, { replica: cluster.replica(1), store: cluster.process(1).store }, (app) =>
+    app.addHook("onRequest", async (_request, reply) => {
+      if (!isRevoked) return;
+      rejections++;
+      await reply.code(401).send({ error: { code: "unauthenticated", message: "unknown token" } });
+    }),
+  );
+  const client = virtualClient(t, { endpoints: [server.url] });
   const warn = t.mock.method(console, "warn", () => undefined);
   await cluster.propose(1, set("a/1", "old"));
   const errors: Error[] = [];
   const caches = await Promise.all([client.cache("a/", { error: (error) => errors.push(error) }), client.cache("a/")]);
 
   isRevoked = true;
-  app.server.closeAllConnections();
+  server.resetConnections();
   await until("both have been rejected repeatedly", () => rejections >= 5 && errors.length > 0 && warn.mock.callCount() > 0);
   assert.deepEqual(
     errors.map((error) => error instanceof NothingHappened && error.code),

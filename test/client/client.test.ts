@@ -1,16 +1,14 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { fromWire, percentEncode, toWire } from "../../client/bytes.ts";
-import { type Client, createClient } from "../../client/client.ts";
+import type { Client } from "../../client/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../client/errors.ts";
 import { parseEvents } from "../../client/events.ts";
 import { createReservations } from "../../client/reservations.ts";
-import { systemRuntime } from "../../client/runtime.ts";
 import { freeUrl, type Reply, type Seen, startStub } from "../cli/api-stub.ts";
+import { steadyClient, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { virtualStub } from "../support/virtual-servers.ts";
 
 /** To any write, and to a question for the cluster. */
 const done: Reply = { status: 200, body: { version: 1, instance: "1.7", path: "fast", results: [{ ok: true, version: 1 }], replicas: [] } };
@@ -24,12 +22,12 @@ type Ending = { after(run: () => unknown): void };
 async function connect(
   t: Ending,
   answer: (seen: Seen, count: number) => Reply,
-  more: { before?: readonly string[]; timeoutMs?: number } = {},
+  more: { before?: readonly string[] } = {},
 ): Promise<{ client: Client; seen: Seen[]; url: string }> {
   let count = 0;
   const stub = await startStub((seen) => answer(seen, count++));
   // By tries and not by time: a busy machine may take any time for them.
-  const client = createClient({ endpoints: [...(more.before ?? []), stub.url], timeoutMs: more.timeoutMs ?? 10_000, triesMax: 4 });
+  const client = steadyClient({ endpoints: [...(more.before ?? []), stub.url], triesMax: 4 });
   t.after(async () => {
     await client.close();
     await stub.close();
@@ -47,7 +45,8 @@ test("what was refused is asked again, under the same idempotency key", async (t
 
 test("a server that refuses every write is spared most of them, and is asked everything else", async (t) => {
   const isWrite = ({ method }: Seen) => method === "PUT";
-  const { client, seen } = await connect(t, (one) => (isWrite(one) ? error(429, "overloaded") : done), { timeoutMs: 2_000 });
+  const { url, seen } = virtualStub(t, (one) => (isWrite(one) ? error(429, "overloaded") : done));
+  const client = virtualClient(t, { endpoints: [url], timeoutMs: 2_000, triesMax: 4 });
   const asked = await Promise.allSettled(Array.from({ length: 100 }, () => client.put("k", "v")));
   const again = await Promise.allSettled(Array.from({ length: 100 }, () => client.put("k", "v")));
   for (const each of [...asked, ...again]) assert.equal(each.status === "rejected" && each.reason.code, "overloaded");
@@ -57,7 +56,8 @@ test("a server that refuses every write is spared most of them, and is asked eve
 });
 
 test("whoever is held back gets a place once the server has room", async (t) => {
-  const { client } = await connect(t, (_, count) => (count === 0 ? error(429, "overloaded") : done), { timeoutMs: 60_000 });
+  const { url, seen } = virtualStub(t, () => (seen.length === 1 ? error(429, "overloaded") : done));
+  const client = virtualClient(t, { endpoints: [url], timeoutMs: 60_000, triesMax: 4 });
   await client.put("k", "v");
   await Promise.all(Array.from({ length: 500 }, () => client.put("k", "v")));
 });
@@ -107,26 +107,14 @@ test("an outcome that one call did not learn is not called nothing by a later on
   await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === "closed");
 });
 
-test("one that hangs leaves time to ask the next", async (t) => {
-  const hanging = createServer(() => undefined).listen(0, "127.0.0.1");
-  await once(hanging, "listening");
-  t.after(() => {
-    hanging.closeAllConnections();
-    hanging.close();
-  });
-  const before = [`http://127.0.0.1:${(hanging.address() as AddressInfo).port}`];
-  const { client } = await connect(t, () => done, { before, timeoutMs: 6_000 });
-  assert.equal((await client.put("k", "v")).instance, "1.7");
-});
-
 test("what cannot be sent at all, or finds no connection, is known not to have happened", async (t) => {
   const { url, seen } = await connect(t, () => done);
   const wrong = [
-    { client: createClient({ endpoints: [url], token: "sec\nret" }), code: "badRequest" },
-    { client: createClient({ endpoints: [url.replace("http:", "")] }), code: "badRequest" },
-    { client: createClient({ endpoints: [url], timeoutMs: Number.POSITIVE_INFINITY }), code: "badRequest" },
+    { client: steadyClient({ endpoints: [url], token: "sec\nret" }), code: "badRequest" },
+    { client: steadyClient({ endpoints: [url.replace("http:", "")] }), code: "badRequest" },
+    { client: steadyClient({ endpoints: [url], timeoutMs: Number.POSITIVE_INFINITY }), code: "badRequest" },
     // Nobody speaks TLS there.
-    { client: createClient({ endpoints: [url.replace("http:", "https:")], triesMax: 1 }), code: "unreachable" },
+    { client: steadyClient({ endpoints: [url.replace("http:", "https:")], triesMax: 1 }), code: "unreachable" },
   ];
   for (const { client, code } of wrong) {
     await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === code);
@@ -166,7 +154,7 @@ test("the next endpoint is asked at once where one cannot be reached", async (t)
 });
 
 test("nobody reachable: nothing happened, and it ends", async () => {
-  const client = createClient({ endpoints: [await freeUrl()], triesMax: 4 });
+  const client = steadyClient({ endpoints: [await freeUrl()], triesMax: 4 });
   await assert.rejects(client.put("k", "v"), (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable");
   await client.close();
 });
@@ -270,17 +258,6 @@ test("a prefix may be any bytes", async (t) => {
   );
 });
 
-test("a pause before another round is drawn at random", async (t) => {
-  const random = t.mock.method(Math, "random", () => 0);
-  const { client, seen } = await connect(t, (_, count) => (count < 3 ? error(503, "noQuorum") : done));
-  const startMs = performance.now();
-  await client.add("k", 1);
-  assert.equal(seen.length, 4);
-  assert.equal(random.mock.callCount(), 3);
-  // Of the lowest draw there is nothing to wait for.
-  assert.ok(performance.now() - startMs < 1_500);
-});
-
 test("a reservation: absent, it is written; lost, the owner is told; held, nothing is proposed", async (t) => {
   const absent = error(404, "notFound", { version: 0 });
   const lost: Reply = {
@@ -352,29 +329,28 @@ test("a call that cannot be sent turns nobody away from the nearest datacenter",
   t.after(() => far.close());
   const near = await startStub(() => done);
   t.after(() => near.close());
-  const client = createClient({ endpoints: [near.url, far.url] });
+  const client = steadyClient({ endpoints: [near.url, far.url] });
   t.after(() => client.close());
   await assert.rejects(client.put("k", "v", { idempotencyKey: "\u043a\u043b\u044e\u0447" }), { code: "badRequest" });
   await client.put("k", "v");
   assert.equal(far.seen.length, 0);
 });
 
-test("the read and the write of a reservation share its time", async () => {
+test("the read and the write of a reservation share its time", async (t) => {
   const given: (number | undefined)[] = [];
   const look = async (_key: unknown, { timeoutMs }: { readonly timeoutMs?: number | undefined }) => {
     given.push(timeoutMs);
-    await sleep(50);
+    await virtualClock.sleep(50);
     return { value: null };
   };
   const checkAndSet = async (...[, , , { timeoutMs }]: [unknown, unknown, unknown, { readonly timeoutMs?: number | undefined }]) => {
     given.push(timeoutMs);
     return { instance: "1.7", path: "fast" as const, results: [{ ok: true as const, version: 1 }] };
   };
-  const { reserve } = createReservations({ look, checkAndSet }, { timeoutDefaultMs: 10_000, endpoints: 1 }, systemRuntime);
+  const { reserve } = createReservations({ look, checkAndSet }, { timeoutDefaultMs: 10_000, endpoints: 1 }, virtualRuntime(t));
   await reserve("k", "tokyo");
   await reserve("k", "tokyo", { timeoutMs: 2_000 });
   const [readMs = 0, writeMs = 0, secondReadMs = 0, secondWriteMs = 0] = given;
   assert.ok(readMs > 2_000 && secondReadMs > 0 && secondReadMs <= 2_000, String(given));
-  // What the read took, 50 ms by a timer that may be a little early, the write no longer has.
-  assert.ok(writeMs <= readMs - 45 && secondWriteMs <= secondReadMs - 45, String(given));
+  assert.deepEqual([writeMs, secondWriteMs], [9_950, 1_950], "the write gets what the read has left");
 });

@@ -1,27 +1,26 @@
 /** A prefix delete never deletes a key that was written after it returned, however late a copy of its request arrives. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { createClient } from "../../client/client.ts";
 import type { Command } from "../../protocol/types.ts";
-import { type Seen, startStub } from "../cli/api-stub.ts";
-import { fakeApp } from "../server/fake-replica.ts";
+import type { Seen } from "../cli/api-stub.ts";
+import { virtualClient } from "../support/clients.ts";
 import { withLimits } from "../support/limits.ts";
-import { formed, set } from "../support/memory-cluster.ts";
+import { set } from "../support/virtual-cluster.ts";
+import { virtualDatacenters, virtualStub } from "../support/virtual-servers.ts";
 
 type Deleted = { readonly deleted: number; readonly cursor: string | null };
 
 /** @param isOld the servers behave as the release that ignored the idempotency key on this route */
 async function serve(t: TestContext, isOld = false) {
-  const cluster = await formed(t);
-  const apps = [1, 2].map((site) => fakeApp({ replica: cluster.replica(site), store: cluster.process(site).store }).app);
-  t.after(() => Promise.all(apps.map((app) => app.close())));
-  for (const app of isOld ? apps : []) {
+  const { cluster, servers } = await virtualDatacenters(t, {}, (app) => {
+    if (!isOld) return;
     app.addHook("onRequest", async ({ url, headers, method }, reply) => {
       if (method === "DELETE") delete headers["idempotency-key"];
       if (url.includes("idempotent")) await reply.code(400).send({ error: { code: "badRequest", message: "not known", where: "query" } });
     });
-  }
-  const urls = await Promise.all(apps.map((app) => app.listen({ host: "127.0.0.1", port: 0 })));
+  });
+  const [apps, urls] = [servers.map(({ app }) => app), servers.map(({ url }) => url)];
   const run = (commands: readonly Command[]) => cluster.replica(3).propose({ commands, idempotencyKey: null, timeoutMs: 30_000 });
   const write = (...keys: string[]) => run(keys.map((key) => set(key, "v")));
   const keys = async () => {
@@ -29,9 +28,9 @@ async function serve(t: TestContext, isOld = false) {
     return (await cluster.replica(3).list(all)).entries.map(({ key }) => key);
   };
   const remove = async (site: number, query: string, key: string): Promise<Deleted> => {
-    const response = await fetch(`${urls[site - 1]}/v1/kv?${query}`, { method: "DELETE", headers: { "idempotency-key": key } });
-    assert.equal(response.status, 200);
-    return (await response.json()) as Deleted;
+    const response = await apps[site - 1]?.inject({ method: "DELETE", url: `/v1/kv?${query}`, headers: { "idempotency-key": key } });
+    assert.equal(response?.statusCode, 200);
+    return response.json();
   };
   return { apps, urls, write, keys, remove };
 }
@@ -40,11 +39,9 @@ for (const isOld of [false, true]) {
   test(`deletePrefix keeps later writes when its requests arrive again at ${isOld ? "an older" : "a"} server`, async (t) => {
     const { apps, urls, write, keys } = await serve(t, isOld);
     // Takes each request and never executes it, as a paused server does.
-    const paused = await startStub(({ url }) => (isOld && url.includes("idempotent") ? oldRefusal : "reset"));
-    t.after(() => paused.close());
+    const paused = virtualStub(t, ({ url }) => (isOld && url.includes("idempotent") ? oldRefusal : "reset"));
     for (const before of [["c/a", "c/b"], []]) {
-      const client = createClient({ endpoints: [paused.url, urls[1] as string], timeoutMs: 60_000 });
-      t.after(() => client.close());
+      const client = virtualClient(t, { endpoints: [paused.url, urls[1] as string] });
       if (before.length > 0) await write(...before);
       assert.equal(await client.deletePrefix("c/"), before.length);
       await write("c/a", "c/z");
@@ -59,7 +56,7 @@ for (const isOld of [false, true]) {
 const oldRefusal = { status: 400, body: { error: { code: "badRequest", message: "not known", where: "query" } } };
 
 test("a retry with the same Idempotency-Key gets the first response at any datacenter, and deletes nothing", async (t) => {
-  const { urls, write, keys, remove } = await serve(t);
+  const { apps, write, keys, remove } = await serve(t);
   await write("a/1", "a/2");
   assert.deepEqual(await remove(1, "prefix=a/", "once"), { deleted: 2, cursor: null });
   assert.deepEqual(await remove(1, "prefix=b/", "once"), { deleted: 0, cursor: null });
@@ -67,7 +64,7 @@ test("a retry with the same Idempotency-Key gets the first response at any datac
   await write("a/1", "a/3", "b/1");
   assert.deepEqual(await remove(2, "prefix=a/", "once"), { deleted: 2, cursor: null });
   assert.deepEqual(await remove(2, "prefix=b/", "once"), { deleted: 0, cursor: null });
-  assert.equal((await fetch(`${urls[0]}/v1/kv?prefix=a/&idempotent=true`, { method: "DELETE" })).status, 400);
+  assert.equal((await apps[0]?.inject({ method: "DELETE", url: "/v1/kv?prefix=a/&idempotent=true" }))?.statusCode, 400);
   assert.deepEqual(await keys(), ["a/1", "a/3", "b/1"]);
 });
 
@@ -109,9 +106,8 @@ test("a full last page, and a page of only tombstones, are recorded too", async 
 
 test("a call that fails after it has deleted keys does not say that nothing happened", async (t) => {
   const noQuorum = { status: 503, body: { error: { code: "noQuorum", message: "no quorum" } } };
-  const stub = await startStub(({ url }) => (/cursor|none/.test(url) ? noQuorum : { status: 200, body: { deleted: 512, cursor: "aa" } }));
-  const client = createClient({ endpoints: [stub.url], triesMax: 1 });
-  t.after(() => Promise.all([client.close(), stub.close()]));
+  const stub = virtualStub(t, ({ url }) => (/cursor|none/.test(url) ? noQuorum : { status: 200, body: { deleted: 512, cursor: "aa" } }));
+  const client = virtualClient(t, { endpoints: [stub.url], triesMax: 1 });
   await assert.rejects(client.deletePrefix("some/"), { name: "OutcomeUnknown", code: "noQuorum", details: { deleted: 512 } });
   await assert.rejects(client.deletePrefix("none/"), { name: "NothingHappened", code: "noQuorum", details: { deleted: 0 } });
 });

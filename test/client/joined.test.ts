@@ -1,15 +1,18 @@
 /** Calls that are open at the same time share HTTP requests, and no caller can tell. */
+
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import type { FastifyReply } from "fastify";
-import { type Client, createClient, NothingHappened, RequestError } from "../../client/client.ts";
+import { type Client, NothingHappened, RequestError } from "../../client/client.ts";
+import type { Runtime } from "../../client/runtime.ts";
 import type { ProposeInput } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { fakeApp, fakeReplica, fakeReport } from "../server/fake-replica.ts";
+import { steadyClient, steadyRuntime } from "../support/clients.ts";
 import { startFront } from "./front.ts";
 
 const writeToken = "write-token-0123456789";
@@ -50,8 +53,13 @@ async function serve(t: TestContext, { before = () => undefined, gate = () => un
 }
 
 /** A client that has had an answer, and so knows whether the server takes joined requests. */
-async function connect(t: TestContext, url: string, options: { token?: string; triesMax?: number; timeoutMs?: number } = {}) {
-  const client = createClient({ endpoints: [url], token: writeToken, ...options });
+async function connect(
+  t: TestContext,
+  url: string,
+  options: { token?: string; triesMax?: number; timeoutMs?: number } = {},
+  runtime: Partial<Runtime> = {},
+) {
+  const client = steadyClient({ endpoints: [url], token: writeToken, ...options }, runtime);
   t.after(() => client.close());
   await client.get("none");
   return client;
@@ -180,7 +188,7 @@ test("a call that is given up disturbs no other, and the connection closes when 
   const first = client.put("first", "v");
   const [aborted, late, kept] = [
     client.put("aborted", "v", { signal: abort.signal }),
-    client.put("late", "v", { timeoutMs: 50 }),
+    client.put("late", "v", { timeoutMs: 300 }),
     client.put("kept", "v"),
   ];
   const lateEnds = assert.rejects(late, { name: "OutcomeUnknown", code: "timeout" });
@@ -194,20 +202,22 @@ test("a call that is given up disturbs no other, and the connection closes when 
 
 test("a connection that breaks in the middle of an answer: what was answered stays, the rest is asked again under its key", async (t) => {
   const sent = new Map<string, (string | null)[]>();
+  let answered: Promise<unknown> | undefined;
   const server = await serve(t, {
     before: async ({ idempotencyKey }, key) => {
       const times = sent.get(key) ?? [];
       sent.set(key, [...times, idempotencyKey]);
       if (!key.startsWith("cut") || times.length > 0) return;
-      // The other answers have left by then.
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      await answered;
       server.app.server.closeAllConnections();
     },
   });
   const client = await connect(t, server.url);
   const asked = [...keys(5, "whole"), ...keys(3, "cut")];
   await client.put("a", "v");
-  await Promise.all(["b", ...asked].map((key) => client.put(key, "v")));
+  const writes = ["b", ...asked].map((key) => client.put(key, "v"));
+  answered = Promise.all(writes.slice(0, -3));
+  await Promise.all(writes);
   for (const key of asked) {
     const [first, ...again] = sent.get(key) ?? [];
     assert.match(first ?? "", /^[0-9a-f-]{36}$/);
@@ -219,13 +229,13 @@ for (const status of [401, 403, 404, 405, 413]) {
   test(`behind a gateway that answers joined requests with ${status}, no call fails, and they are tried again later`, async (t) => {
     let isOpen = false;
     const server = await serve(t, { gate: (reply) => (isOpen ? undefined : reply.code(status).send("<html>")) });
-    const client = await connect(t, server.url, { triesMax: 1 });
+    let nowMs = 0;
+    const client = await connect(t, server.url, { triesMax: 1 }, { nowMs: () => nowMs });
     const askAll = () => Promise.all(keys(5).map((key) => client.put(key, "v")));
     for (let round = 0; round < 3; round++) await askAll();
     assert.equal(joinedOf(server), 1);
     isOpen = true;
-    const nowMs = performance.now();
-    t.mock.method(performance, "now", () => nowMs + 6_000);
+    nowMs = 6_000;
     await askAll();
     assert.equal(joinedOf(server), 2);
   });
@@ -249,7 +259,7 @@ test("a server that does not offer it is never asked", async (t) => {
 
 test("a proxy that keeps the answer back until it is whole costs only time", async (t) => {
   const { url, seen, replica } = await startFront(t);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   await client.get("none");
   await Promise.all(keys(20).map((key) => client.put(key, "v")));
@@ -274,13 +284,13 @@ test("a refused call waits and is sent again, the others are answered", async (t
   };
   const server = await serve(t, { before });
   const client = await connect(t, server.url);
-  const startMs = performance.now();
+  const startMs = steadyRuntime.nowMs();
   const others = Promise.all(keys(5).map((key) => client.put(key, "v")));
   const busy = client.put("busy/0", "v");
   await others;
   assert.equal(server.replica.state.has("busy/0" as never), false);
   assert.equal((await busy).version, 1);
-  assert.ok(performance.now() - startMs >= 950);
+  assert.ok(steadyRuntime.nowMs() - startMs >= 1_000);
 });
 
 test("a token of scope read reads, and its writes are refused one by one", async (t) => {

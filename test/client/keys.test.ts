@@ -1,15 +1,18 @@
 /** One key by the client: in a path where that is safe, in a body else, by the older paths at an older server. All give the same. */
+
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { createClient, NothingHappened, RequestError } from "../../client/client.ts";
+import { NothingHappened, RequestError } from "../../client/client.ts";
 import { type Reply, startStub } from "../cli/api-stub.ts";
+import { steadyClient, steadyRuntime } from "../support/clients.ts";
 import { type FrontOptions, startFront, withoutReads } from "./front.ts";
 
 async function connect(t: TestContext, options: FrontOptions = {}) {
   const front = await startFront(t, options);
-  const client = createClient({ endpoints: [front.url], timeoutMs: 5_000 });
+  const clock = { aheadMs: 0 };
+  const client = steadyClient({ endpoints: [front.url] }, { nowMs: () => steadyRuntime.nowMs() + clock.aheadMs });
   t.after(() => client.close());
-  return { client, ...front };
+  return { client, clock, ...front };
 }
 
 const ways: readonly { readonly name: string; readonly key: string; readonly options?: FrontOptions }[] = [
@@ -109,14 +112,13 @@ test("the largest value is written, whatever it is made of", async (t) => {
 });
 
 test("what a server lacks is not asked for each time, and again later", async (t) => {
-  const { client, seen } = await connect(t, { change: withoutReads });
+  const { client, clock, seen } = await connect(t, { change: withoutReads });
   for (let n = 0; n < 3; n++) await client.get("user/7");
   assert.deepEqual(
     seen.map(({ url }) => url),
     ["/v1/reads", "/v1/kv/user%2F7", "/v1/kv/user%2F7", "/v1/kv/user%2F7"],
   );
-  const nowMs = performance.now();
-  t.mock.method(performance, "now", () => nowMs + 61_000);
+  clock.aheadMs = 61_000;
   await client.get("user/7");
   assert.equal(seen[4]?.url, "/v1/reads");
 });
@@ -126,7 +128,7 @@ test("a gateway that lets only known methods through is passed as by an older cl
     const known: Reply = { status: 200, body: { key: "user/7", value: "Ada", version: 1, instance: "1.7" } };
     const stub = await startStub(({ method }) => (method === "POST" ? { status, body: "" } : known));
     t.after(() => stub.close());
-    const client = createClient({ endpoints: [stub.url], triesMax: 1 });
+    const client = steadyClient({ endpoints: [stub.url], triesMax: 1 });
     t.after(() => client.close());
     assert.equal((await client.get("user/7"))?.value, "Ada");
     assert.equal((await client.put("user/7", "Ada")).version, 1);

@@ -1,54 +1,45 @@
-/** Leases, locks and elections of the client, at the servers of three real replicas, by the real clock. */
+/** Leases, locks and elections of the client, at the servers of three real replicas, in virtual time. */
 import assert from "node:assert/strict";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
-import { type Client, createClient, type Lease } from "../../client/client.ts";
-import { until } from "../support/memory-cluster.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import type { Client, Lease } from "../../client/client.ts";
+import { stopwatch } from "../../client/elapsed.ts";
+import type { Agent } from "../../client/http.ts";
+import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { until } from "../support/virtual-cluster.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
+
+const { sleep: pause, monotonicMs: nowMs } = virtualClock;
 
 async function served(t: TestContext) {
-  const { cluster, places } = await servedCluster(t);
-  const clientOf = (...sites: number[]): Client => {
-    const endpoints = sites.map((site) => places[site - 1]?.apiUrl as string);
-    const client = createClient({ endpoints, token: adminToken });
-    t.after(() => client.close());
-    return client;
-  };
-  return { cluster, places, clientOf };
+  const { servers, urlOf } = await virtualDatacenters(t);
+  const clientOf = (...sites: number[]): Client => virtualClient(t, { endpoints: sites.map(urlOf) });
+  return { servers, clientOf };
 }
 
 /**
- * What a caller and a server have between them, until it is cut: then nothing passes, and nothing is refused. `before` sees each answer before
- * the caller does.
+ * A client on a machine that can be suspended: its stopwatches count that time, and its timers do not.
+ *
+ * @param before sees each response body before the client does
  */
-async function startLine(t: TestContext, to: string, before = (_answer: string): void => undefined) {
-  const callers: Socket[] = [];
-  const servers: Socket[] = [];
-  let isCut = false;
-  const line = createServer((caller) => {
-    callers.push(caller.on("error", () => undefined));
-    if (isCut) return;
-    const there = connect(Number(new URL(to).port), "127.0.0.1").on("error", () => undefined);
-    servers.push(there);
-    caller.pipe(there);
-    there.on("data", (bytes) => {
-      before(String(bytes));
-      if (!isCut) caller.write(bytes);
-    });
-  });
-  await new Promise<void>((resolve) => line.listen(0, "127.0.0.1", resolve));
-  t.after(() => {
-    for (const socket of [...callers, ...servers]) socket.destroy();
-    line.close();
-  });
-  const cut = () => {
-    isCut = true;
-    for (const socket of servers) socket.destroy();
+async function suspendable(t: TestContext, suspendedMs: () => number, before: (response: string) => void): Promise<Client> {
+  const { urlOf } = await virtualDatacenters(t);
+  const stopwatch = () => {
+    const startMs = nowMs() + suspendedMs();
+    return () => nowMs() + suspendedMs() - startMs;
   };
-  return { url: `http://127.0.0.1:${(line.address() as AddressInfo).port}`, cut };
+  const runtime = { ...virtualRuntime(t), stopwatch };
+  const plain = virtualAgent(runtime);
+  const dispatch: Agent["dispatch"] = (request, progress) =>
+    plain.dispatch(request, {
+      ...progress,
+      brings(chunk) {
+        before(Buffer.from(chunk).toString());
+        progress.brings(chunk);
+      },
+    });
+  return virtualClient(t, { endpoints: [urlOf(1)] }, { runtime, agent: { ...plain, dispatch } });
 }
-
-const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 test("a lease renews itself, carries keys, and takes them with it", async (t) => {
   const { clientOf } = await served(t);
@@ -70,10 +61,8 @@ test("a lease renews itself, carries keys, and takes them with it", async (t) =>
 });
 
 test("a holder that is cut off stops being sure before its keys go, and a waiter elsewhere gets the lock", async (t) => {
-  const { places, clientOf } = await served(t);
-  const line = await startLine(t, places[0].apiUrl);
-  const cutOff = createClient({ endpoints: [line.url], token: adminToken });
-  t.after(() => cutOff.close());
+  const { servers, clientOf } = await served(t);
+  const cutOff = clientOf(1);
   const first = await cutOff.elect("primary", "paris", { ttlMs: 3_000 });
   const other = clientOf(2);
   await assert.rejects(other.elect("primary", "tokyo", { waitMs: 0 }), { code: "held", details: { current: "paris" } });
@@ -82,15 +71,15 @@ test("a holder that is cut off stops being sure before its keys go, and a waiter
   const following = (async () => {
     for await (const leader of clientOf(3).leader("primary", { signal: watching.signal })) leaders.push(leader);
   })();
-  const cutMs = performance.now();
-  line.cut();
+  const cutMs = nowMs();
+  servers[0].isPaused = true;
   const second = await other.elect("primary", "tokyo", { ttlMs: 60_000 });
-  const passedMs = performance.now() - cutMs;
+  const passedMs = nowMs() - cutMs;
   assert.deepEqual([first.isSure(), first.signal.aborted, second.isSure()], [false, true, true]);
-  assert.ok(passedMs > 1_900 && passedMs < 20_000, `after ${passedMs} ms`);
+  assert.ok(passedMs > 2_900 && passedMs < 6_000, `after ${passedMs} ms`);
   assert.ok(second.token > first.token, `${first.token}, then ${second.token}`);
   await second.end();
-  for (const endMs = performance.now() + 10_000; leaders.length < 4 && performance.now() < endMs; ) await pause(50);
+  await until("the observer has seen every change", () => leaders.length >= 4);
   watching.abort();
   await following;
   assert.deepEqual(leaders, ["paris", null, "tokyo", null]);
@@ -139,31 +128,28 @@ test("an owner that starts anew moves its key to its new lease", async (t) => {
 });
 
 test("a lease outlives the loss of the datacenter that renews it", async (t) => {
-  const { places } = await served(t);
-  const line = await startLine(t, places[0].apiUrl);
-  const client = createClient({ endpoints: [line.url, places[1].apiUrl], token: adminToken });
-  t.after(() => client.close());
+  const { servers, clientOf } = await served(t);
+  const client = clientOf(1, 2);
   const lease = await client.lease({ ttlMs: 9_000 });
   await client.put("a", "1", { lease });
-  line.cut();
+  servers[0].isPaused = true;
   await pause(13_000);
   assert.deepEqual([lease.isSure(), lease.signal.aborted], [true, false]);
   assert.equal((await client.get("a"))?.lease, lease.id);
 });
 
 test("a lease counts from when its request was sent, also while the machine was suspended before the answer", async (t) => {
-  const { places } = await served(t);
   const [minuteMs, ttlMs] = [60_000, 3_600_000];
   const suspendedMs = { grant: 15 * minuteMs, renewal: 10 * minuteMs };
   let [aheadMs, renewals] = [0, 0];
-  const { now } = Date;
-  t.mock.method(Date, "now", () => now() + aheadMs);
-  const line = await startLine(t, places[0].apiUrl, (answer) => {
-    if (answer.includes('"tokenBase"')) aheadMs += suspendedMs.grant;
-    if (answer.includes('{"ttlMs"')) [aheadMs, renewals] = [aheadMs + suspendedMs.renewal, renewals + 1];
-  });
-  const client = createClient({ endpoints: [line.url], token: adminToken });
-  t.after(() => client.close());
+  const client = await suspendable(
+    t,
+    () => aheadMs,
+    (answer) => {
+      if (answer.includes('"tokenBase"')) aheadMs += suspendedMs.grant;
+      if (answer.includes('{"ttlMs"')) [aheadMs, renewals] = [aheadMs + suspendedMs.renewal, renewals + 1];
+    },
+  );
   const first = await client.lease({ ttlMs });
   aheadMs += 43 * minuteMs;
   assert.equal(first.isSure(), true, "58 minutes of 60");
@@ -183,23 +169,29 @@ test("a lease counts from when its request was sent, also while the machine was 
 });
 
 test("a lease that is no longer sure stays so, even if a renewal in flight succeeds", async (t) => {
-  const { places } = await served(t);
   const ttlMs = 3_600_000;
   let [aheadMs, wasSure] = [0, null as boolean | null];
-  const { now } = Date;
-  t.mock.method(Date, "now", () => now() + aheadMs);
-  const line = await startLine(t, places[0].apiUrl, (answer) => {
-    if (answer.includes('"tokenBase"')) aheadMs += ttlMs / 3 - 5_000;
-    if (!answer.includes('{"ttlMs"')) return;
-    // The first period is over, but only two thirds of the one that this renewal began.
-    aheadMs += (2 * ttlMs) / 3;
-    wasSure = lease.isSure();
-  });
-  const client = createClient({ endpoints: [line.url], token: adminToken });
-  t.after(() => client.close());
+  const client = await suspendable(
+    t,
+    () => aheadMs,
+    (answer) => {
+      if (answer.includes('"tokenBase"')) aheadMs += ttlMs / 3 - 5_000;
+      if (!answer.includes('{"ttlMs"')) return;
+      // The first period is over, but only two thirds of the one that this renewal began.
+      aheadMs += (2 * ttlMs) / 3;
+      wasSure = lease.isSure();
+    },
+  );
   const lease: Lease = await client.lease({ ttlMs, timeoutMs: ttlMs });
   await until("the renewal is answered", () => wasSure !== null);
   await client.get("a");
   assert.deepEqual([wasSure, lease.isSure()], [false, false]);
   await until("the holder is told", () => lease.signal.aborted);
+});
+
+test("the system's stopwatch counts a suspension, which only the wall clock shows", (t) => {
+  const passedMs = stopwatch();
+  const resumedMs = Date.now() + 3_600_000;
+  t.mock.method(Date, "now", () => resumedMs);
+  assert.ok(passedMs() >= 3_600_000);
 });

@@ -1,14 +1,16 @@
 /** `client.add` with limits: never a counter without them by mistake. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createClient, NothingHappened } from "../../client/client.ts";
+import { NothingHappened } from "../../client/client.ts";
 import { type Reply, startStub } from "../cli/api-stub.ts";
+import { steadyClient } from "../support/clients.ts";
 
 test("limits are sent with the add, and the sum is its answer", async (t) => {
   const results = [{ ok: true, value: "3", version: 4 }];
   let reply: Reply = { status: 200, body: { instance: "1.7", path: "fast", results } };
   const stub = await startStub(() => reply);
-  const client = createClient({ endpoints: [stub.url] });
+  const client = steadyClient({ endpoints: [stub.url] });
   t.after(async () => {
     await client.close();
     await stub.close();

@@ -1,22 +1,20 @@
 /** The client's calls for all keys with a prefix, over the server's own routes, and beside servers that do not know them. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createClient, type ListAllOptions, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
+import { type ListAllOptions, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { fakeApp, fakeReplica } from "../server/fake-replica.ts";
+import { steadyClient, virtualClient } from "../support/clients.ts";
 import { withLimits } from "../support/limits.ts";
-import { bytes, formed, set } from "../support/memory-cluster.ts";
+import { bytes, formed, set } from "../support/virtual-cluster.ts";
+import { virtualServer } from "../support/virtual-servers.ts";
 
 test("pages, folders, counts and deletions", async (t) => {
   const cluster = await formed(t);
-  const { app } = fakeApp({ replica: cluster.replica(2), store: cluster.process(2).store });
-  const url = await app.listen({ host: "127.0.0.1", port: 0 });
-  const client = createClient({ endpoints: [url] });
-  t.after(async () => {
-    await client.close();
-    await app.close();
-  });
+  const { app, url } = await virtualServer(t, { replica: cluster.replica(2), store: cluster.process(2).store });
+  const client = virtualClient(t, { endpoints: [url] });
   const names = Array.from({ length: 1_203 }, (_, i) => `many/${1_000 + i}`);
   for (let at = 0; at < names.length; at += 500)
     await cluster
@@ -58,8 +56,8 @@ test("pages, folders, counts and deletions", async (t) => {
   assert.equal(await client.deletePrefix(new Uint8Array([...bytes("bytes/"), 0xff])), 1);
   await assert.rejects(client.deletePrefix(""), TypeError);
   for (const query of ["", "?prefix=", "?prefix=a&limit=0", "?prefix=a&read=local"])
-    assert.equal((await fetch(`${url}/v1/kv${query}`, { method: "DELETE" })).status, 400, query);
-  for (const query of ["read=optimistic", "keysOnly=1"]) assert.equal((await fetch(`${url}/v1/kv?${query}`)).status, 400, query);
+    assert.equal((await app.inject({ method: "DELETE", url: `/v1/kv${query}` })).statusCode, 400, query);
+  for (const query of ["read=optimistic", "keysOnly=1"]) assert.equal((await app.inject(`/v1/kv?${query}`)).statusCode, 400, query);
 });
 
 test("a deletion that breaks off says how far it is", async (t) => {
@@ -68,7 +66,7 @@ test("a deletion that breaks off says how far it is", async (t) => {
     { status: 504, body: { error: { code: "outcomeUnknown", message: "late" } } },
   ];
   const stub = await startStub(({ url }) => pages[url.includes("cursor=aa") ? 1 : 0] as (typeof pages)[number]);
-  const client = createClient({ endpoints: [stub.url], triesMax: 2 });
+  const client = steadyClient({ endpoints: [stub.url], triesMax: 2 });
   t.after(async () => {
     await client.close();
     await stub.close();
@@ -89,7 +87,7 @@ test("a deletion whose answer was lost, and which is executed long after, leaves
     throw new EpoxyError("outcomeUnknown", "late");
   };
   const { app } = fakeApp({ replica: { ...replica, propose } });
-  const client = createClient({ endpoints: [await app.listen({ host: "127.0.0.1", port: 0 })] });
+  const client = steadyClient({ endpoints: [await app.listen({ host: "127.0.0.1", port: 0 })] });
   t.after(async () => {
     await client.close();
     await app.close();
@@ -114,7 +112,7 @@ test("a server that does not know an option refuses it, and the error names the 
     );
     return isKnown ? { status: 200, body: { entries: [], cursor: null } } : { status: 400, body: { error: unknown } };
   });
-  const client = createClient({ endpoints: [stub.url] });
+  const client = steadyClient({ endpoints: [stub.url] });
   t.after(async () => {
     await client.close();
     await stub.close();

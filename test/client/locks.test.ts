@@ -1,14 +1,18 @@
-/** What holders and waiters of locks are promised, with the real client and routes over three replicas in memory. */
+/** What holders and waiters of locks are promised, with the real client and routes over three replicas, in virtual time. */
+
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { describe, type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, type ClientOptions, createClient, type Holding, type LossReason, type RequestError } from "../../client/client.ts";
+import type { Client, ClientOptions, Holding, LossReason, RequestError } from "../../client/client.ts";
 import type { Key } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { virtualClient } from "../support/clients.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
-import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { until } from "../support/virtual-cluster.ts";
+import { virtualNetwork } from "../support/virtual-network.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
 const long = { ttlMs: 3_600_000 };
@@ -19,15 +23,9 @@ const tokens = [
 ];
 
 async function stage(t: TestContext) {
-  const clients: Client[] = [];
-  t.after(() => Promise.all(clients.map((client) => client.close())));
-  const { cluster, places } = await servedCluster(t, { tokens });
-  const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client => {
-    const client = createClient({ endpoints, token: adminToken, ...options });
-    clients.push(client);
-    return client;
-  };
-  const urlOf = (site: number) => places[site - 1]?.apiUrl as string;
+  const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
+  const connect = (endpoints: readonly string[], options: Partial<ClientOptions> = {}): Client =>
+    virtualClient(t, { endpoints, token: adminToken, ...options });
   return { cluster, urlOf, connect, at: (...sites: number[]) => connect(sites.map(urlOf)) };
 }
 
@@ -47,7 +45,7 @@ function observe(client: Client, name: string): unknown[] {
   return leaders;
 }
 
-describe("a holder", { concurrency: 3 }, () => {
+describe("a holder", () => {
   test("is told why when its key is deleted or replaced, but not of a write that keeps the lease", async (t) => {
     const { at, connect, urlOf } = await stage(t);
     const [team, operator] = [connect([urlOf(1)], { token: teamToken }), at(2)];
@@ -81,11 +79,12 @@ describe("a holder", { concurrency: 3 }, () => {
   });
 
   test("keeps no connection open for its locks, and its program exits when it has nothing else to do", async (t) => {
-    const { urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    // A program of its own needs real sockets.
+    const { places } = await servedCluster(t);
+    const proxy = await startFaultyProxy(t, places[0].apiUrl);
     const program = `
       import { createClient } from ${JSON.stringify(new URL("../../client/client.ts", import.meta.url).href)};
-      const client = createClient({ endpoints: ["${proxy.url}"], token: "${adminToken}" });
+      const client = createClient({ endpoints: ["${proxy.url}"], token: "${adminToken}", timeoutMs: 60000 });
       for (let i = 0; i < 10; i++) await client.elect("office-" + i, "paris", { ttlMs: 3600000 });
       await new Promise((resolve) => setTimeout(resolve, 1500));`;
     const args = ["--import", "tsx", "--input-type=module", "-e", program];
@@ -95,17 +94,17 @@ describe("a holder", { concurrency: 3 }, () => {
   });
 });
 
-describe("a waiter", { concurrency: 3 }, () => {
+describe("a waiter", () => {
   test("and an observer leave a partitioned datacenter", async (t) => {
     const { cluster, at, connect, urlOf } = await stage(t);
     const office = await at(2).elect("primary", "paris", long);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     // Two clients, because each must find out by itself.
     const [standby, observer] = [1, 2].map(() => connect([proxy.url, urlOf(2), urlOf(3)])) as [Client, Client];
     const leaders = observe(observer, "primary");
     const elected = standby.elect("primary", "tokyo", { ...long, waitMs: 60_000 });
     await until("both watch", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= 2 && leaders.length > 0);
-    await sleep(500);
+    await virtualClock.sleep(500);
     cluster.isolate(1);
     await office.end();
     await until("the standby leads, and the observer knows", () => leaders.at(-1) === "tokyo", 50_000);
@@ -115,7 +114,7 @@ describe("a waiter", { concurrency: 3 }, () => {
   test("outlasts an outage that is longer than the client's timeout, and so does an observer", async (t) => {
     const { at, connect, urlOf } = await stage(t);
     const office = await at(2).elect("primary", "paris", long);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     const client = connect([proxy.url], { triesMax: 1 });
     const retries: RequestError[] = [];
     proxy.fault = () => 503;
@@ -131,12 +130,13 @@ describe("a waiter", { concurrency: 3 }, () => {
 
   test("ends with the outage's error after waitMs, and with a refusal at once", async (t) => {
     const { connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     const client = connect([proxy.url], { triesMax: 1 });
     proxy.fault = () => 429;
-    const beganMs = performance.now();
+    const beganMs = virtualClock.monotonicMs();
     await assert.rejects(client.elect("primary", "tokyo", { waitMs: 1_000 }), { name: "NothingHappened", status: 429 });
-    assert.ok(performance.now() - beganMs >= 1_000);
+    const waitedMs = virtualClock.monotonicMs() - beganMs;
+    assert.ok(waitedMs >= 1_000 && waitedMs < 1_100, `after ${waitedMs} ms`);
     const once = { onRetry: (error: RequestError) => assert.fail(`retried ${error.message}`) };
     proxy.fault = () => 404;
     await assert.rejects(client.elect("primary", "tokyo", once), { code: "http404" });
@@ -148,7 +148,7 @@ describe("a waiter", { concurrency: 3 }, () => {
 
   test("does not wait for itself when the response to its write is lost", async (t) => {
     const { connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     let writes = 0;
     proxy.fault = (request) => (request === "POST /v1/proposals" && ++writes <= 2 ? "loseResponse" : "none");
     const office = await connect([proxy.url], { triesMax: 1 }).elect("primary", "paris", { ...long, waitMs: 30_000 });
@@ -167,10 +167,10 @@ describe("a waiter", { concurrency: 3 }, () => {
 
   test("has no place in a queue: a later caller may pass it, and it gets the lock afterwards", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const [worker, proxy] = [at(1), await startFaultyProxy(t, urlOf(2))];
+    const [worker, proxy] = [at(1), await startFaultyProxy(t, urlOf(2), virtualNetwork)];
     const first = await worker.elect("job", "first", long);
     const resumed = new AbortController();
-    proxy.beforeResponse = (request) => request.includes("/v1/watch") && sleep(60_000, null, resumed).catch(() => undefined);
+    proxy.beforeResponse = (request) => request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
     const waiter = connect([proxy.url]).elect("job", "waiter", long);
     await until("it waits", () => proxy.seen.some((request) => request.includes("/v1/watch")));
     await first.end();
@@ -188,7 +188,7 @@ describe("a waiter", { concurrency: 3 }, () => {
   });
 });
 
-describe("an observer", { concurrency: 2 }, () => {
+describe("an observer", () => {
   test("learns after a gap that the leader is gone, even if the tombstone was purged", async (t) => {
     const { cluster, at } = await stage(t);
     const office = await at(2).elect("primary", "paris", long);
@@ -203,7 +203,7 @@ describe("an observer", { concurrency: 2 }, () => {
 
   test("follows a key at a server that refuses the newer parameters of a watch", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     proxy.fault = (request) => (/[?&](key|progress)=/.test(request) ? 400 : "none");
     const leaders = observe(connect([proxy.url]), "primary");
     await until("it knows that there is none", () => leaders.length > 0);
@@ -214,7 +214,7 @@ describe("an observer", { concurrency: 2 }, () => {
   });
 });
 
-describe("close", { concurrency: 3 }, () => {
+describe("close", () => {
   test("releases offices, ends waiters, and leaves plain leases to expire", async (t) => {
     const { at } = await stage(t);
     const [client, other] = [at(1), at(2)];
@@ -237,7 +237,7 @@ describe("close", { concurrency: 3 }, () => {
       closing = client.close();
       assert.equal(signal.aborted, true);
       await assert.rejects(client.get("job"), { code: "closed" });
-      await sleep(200);
+      await virtualClock.sleep(200);
       assert.notEqual(await other.get("job"), null);
     });
     await closing;
@@ -254,10 +254,10 @@ describe("close", { concurrency: 3 }, () => {
   });
 });
 
-describe("a lease", { concurrency: 2 }, () => {
+describe("a lease", () => {
   test("whose end or renewal was applied without a response has an unknown outcome", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     const client = connect([proxy.url], { triesMax: 2 });
     const [one, two] = [await client.lease(long), await client.lease(long)];
     proxy.fault = () => "loseResponse";
@@ -268,7 +268,7 @@ describe("a lease", { concurrency: 2 }, () => {
 
   test("says why it is lost when renewals fail or find it revoked", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const proxy = await startFaultyProxy(t, urlOf(1));
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     proxy.fault = (request) => (request.endsWith("/renew") ? 403 : "none");
     const [refused, revoked] = [await connect([proxy.url]).lease({ ttlMs: 9_000 }), await at(1).lease({ ttlMs: 20_000 })];
     await at(2).endLease(revoked.id);

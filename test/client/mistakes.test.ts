@@ -1,15 +1,17 @@
 /** What callers in plain JavaScript give by mistake: refused where it would be stored as something else, told where it does nothing. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createContext, runInContext } from "node:vm";
 import { createClient, fromWire, NothingHappened, OutcomeUnknown, toWire } from "../../client/client.ts";
 import { refuseMistakes } from "../../client/mistakes.ts";
 import { startStub } from "../cli/api-stub.ts";
+import { steadyClient } from "../support/clients.ts";
 import { type FrontOptions, startFront } from "./front.ts";
 
 async function connect(t: TestContext, options: FrontOptions = {}) {
   const front = await startFront(t, options);
-  const client = createClient({ endpoints: [front.url] });
+  const client = steadyClient({ endpoints: [front.url] });
   t.after(() => client.close());
   return { client, ...front };
 }
@@ -204,7 +206,7 @@ test("options that are no object are a TypeError that says what to give: a prefi
 test("a token is taken as a file has it: with a line end, as text or bytes", async (t) => {
   const { url, seen } = await connect(t);
   for (const token of ["secret\n", "\ufeffsecret\r\n", Buffer.from("secret\n") as unknown as string, "secret"]) {
-    const client = createClient({ endpoints: [url], token });
+    const client = steadyClient({ endpoints: [url], token });
     t.after(() => client.close());
     await client.put("k", "v");
     assert.equal(seen.at(-1)?.headers.authorization, "Bearer secret");
@@ -286,7 +288,7 @@ test("a condition that is not met is an answer, or with mustApply an error as th
   const body = { instance: "1.7", path: "fast", results: [{ ok: false, error: "notACounter" }] };
   const stub = await startStub(() => ({ status: 200, body }));
   t.after(() => stub.close());
-  const adding = createClient({ endpoints: [stub.url] });
+  const adding = steadyClient({ endpoints: [stub.url] });
   t.after(() => adding.close());
   assert.deepEqual((await adding.add("k", 1)).results, body.results);
   await assert.rejects(adding.add("k", 1, { mustApply: true }), { message: "the key holds no number to add to; nothing was written" });

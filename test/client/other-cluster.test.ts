@@ -1,11 +1,13 @@
 /** After a restore, servers of the old cluster may answer at addresses that a client knows. Nothing of its work may go there. */
+
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { createClient, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
+import { NothingHappened, OutcomeUnknown } from "../../client/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { freeUrl, startStub } from "../cli/api-stub.ts";
 import { fakeApp, fakeReplica, fakeReport } from "../server/fake-replica.ts";
+import { steadyClient } from "../support/clients.ts";
 
 /** A server of the cluster with this id. `is` gives it another id, as after a restore at the same address. */
 async function serverOf(t: TestContext, clusterId: string | null) {
@@ -17,7 +19,7 @@ async function serverOf(t: TestContext, clusterId: string | null) {
 }
 
 function clientOf(t: TestContext, endpoints: readonly string[], timeoutMs = 10_000) {
-  const client = createClient({ endpoints, timeoutMs });
+  const client = steadyClient({ endpoints, timeoutMs });
   t.after(() => client.close());
   return client;
 }

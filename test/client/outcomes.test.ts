@@ -1,13 +1,13 @@
 /** A call that ends with NothingHappened never takes effect. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { assembleClient } from "../../client/assemble.ts";
-import { createClient } from "../../client/client.ts";
 import type { Agent } from "../../client/http.ts";
-import { systemRuntime } from "../../client/runtime.ts";
 import { createAgent } from "../../client/undici-agent.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { fakeApp } from "../server/fake-replica.ts";
+import { steadyClient, steadyRuntime } from "../support/clients.ts";
 
 /** A client whose multiplexed requests get their connection only when the test opens it. */
 async function connectSlowly(t: TestContext) {
@@ -26,7 +26,7 @@ async function connectSlowly(t: TestContext) {
       return (cause) => abort(cause);
     },
   };
-  const client = assembleClient({ endpoints: [url], timeoutMs: 60_000 }, { agent, runtime: systemRuntime });
+  const client = assembleClient({ endpoints: [url], timeoutMs: 60_000 }, { agent, runtime: steadyRuntime });
   t.after(async () => {
     await client.close();
     await app.close();
@@ -74,7 +74,7 @@ test("a write that was sent has an unknown outcome, whatever ends it", async () 
         return () => undefined;
       },
     };
-    const client = assembleClient({ endpoints: ["http://127.0.0.1:1"], triesMax: 1 }, { agent, runtime: systemRuntime });
+    const client = assembleClient({ endpoints: ["http://127.0.0.1:1"], triesMax: 1 }, { agent, runtime: steadyRuntime });
     await assert.rejects(client.put("k", "v"), { name: "OutcomeUnknown" }, why);
     await assert.rejects(client.recover("1.7"), { name: "OutcomeUnknown" }, why);
     await assert.rejects(client.removeReplica(2), { name: "OutcomeUnknown" }, why);
@@ -89,7 +89,7 @@ test("a proxy's timeout leaves the outcome unknown, and the server's own 408 doe
     own: { status: 408, body: { error: { code: "requestTimeout", message: "late" } } },
   };
   const stub = await startStub(({ url }) => replies[url.replace("/v1/kv/", "") as keyof typeof replies]);
-  const client = createClient({ endpoints: [stub.url], triesMax: 1 });
+  const client = steadyClient({ endpoints: [stub.url], triesMax: 1 });
   t.after(() => Promise.all([client.close(), stub.close()]));
   await assert.rejects(client.put("proxy408", "v"), { name: "OutcomeUnknown" });
   await assert.rejects(client.put("proxy499", "v"), { name: "OutcomeUnknown" });
@@ -100,7 +100,7 @@ test("after a 504 the next call goes to another endpoint, unless the timeout was
   const partitioned = await startStub(() => ({ status: 504, body: { error: { code: "outcomeUnknown", message: "not decided" } } }));
   const healthy = await startStub(() => ({ status: 200, body: { version: 1, instance: "2.1" } }));
   // The clock stands, so no timer fires: only the responses decide.
-  const runtime = { ...systemRuntime, nowMs: () => 0, after: () => () => undefined };
+  const runtime = { ...steadyRuntime, nowMs: () => 0, after: () => () => undefined };
   const client = assembleClient({ endpoints: [partitioned.url, healthy.url], triesMax: 1 }, { agent: createAgent(), runtime });
   t.after(() => Promise.all([client.close(), partitioned.close(), healthy.close()]));
   await assert.rejects(client.put("k", "v", { timeoutMs: 20 }), { status: 504 });

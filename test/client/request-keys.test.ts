@@ -1,14 +1,16 @@
 /** The idempotency keys that the client makes itself: spec/KEYS.md rule 12. */
+
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { createClient, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
+import { NothingHappened, OutcomeUnknown } from "../../client/client.ts";
 import type { ProposeInput } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fakeApp, fakeReplica } from "../server/fake-replica.ts";
+import { steadyClient, virtualClient } from "../support/clients.ts";
 import { knowFormats } from "../support/formats.ts";
-import { until } from "../support/memory-cluster.ts";
-import { servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/virtual-cluster.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const HOUR_MS = 3_600_000;
 const expired = () => new EpoxyError("idempotencyKeyExpired", "over");
@@ -28,7 +30,7 @@ async function connect(t: TestContext, refuse: (input: ProposeInput, nth: number
   };
   const { app } = fakeApp({ replica });
   await app.listen({ host: "127.0.0.1", port: 0 });
-  const client = createClient({ endpoints: [`http://127.0.0.1:${(app.server.address() as AddressInfo).port}`] });
+  const client = steadyClient({ endpoints: [`http://127.0.0.1:${(app.server.address() as AddressInfo).port}`] });
   t.after(async () => {
     await client.close();
     await app.close();
@@ -84,13 +86,12 @@ test("after a try with an unknown outcome there is no new key", async (t) => {
 
 test("a cluster gets the format that tells the time while calls are under way: none fails, and each is done once", async (t) => {
   knowFormats(t, 2);
-  const { cluster, places } = await servedCluster(t, { tokens: [] });
+  const { cluster, urlOf } = await virtualDatacenters(t);
   knowFormats(t, 3);
   const state = { isOver: false, done: 0 };
   const callers = [0, 1, 2, 0, 1, 2].map(async (first) => {
-    const endpoints = [0, 1, 2].map((i) => places[((first + i) % 3) as 0].apiUrl);
-    const client = createClient({ endpoints, timeoutMs: 30_000 });
-    t.after(() => client.close());
+    const endpoints = [0, 1, 2].map((i) => urlOf(((first + i) % 3) + 1));
+    const client = virtualClient(t, { endpoints });
     for (; !state.isOver; state.done++) await client.add("n", 1);
   });
   const rows = () => cluster.process(1).store.stateNames({ prefix: "i", after: null, limit: 100_000 });

@@ -1,16 +1,20 @@
 /** How long a call goes on, with what it ends, and whom it believes. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import net, { type AddressInfo, type NetConnectOpts } from "node:net";
 import { test } from "node:test";
-import { createClient, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
+import { type ClientOptions, NothingHappened, OutcomeUnknown } from "../../client/client.ts";
 import { retryAfterMs } from "../../client/retry-after.ts";
 import { systemRuntime } from "../../client/runtime.ts";
 import { createTurns } from "../../client/turns.ts";
 import { createOthers } from "../../server/console/others.ts";
-import { freeUrl, type Reply, startStub } from "../cli/api-stub.ts";
+import { type Reply, startStub } from "../cli/api-stub.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
 import { health, pair, two } from "../server/peer-pair.ts";
+import { steadyClient, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { virtualStub } from "../support/virtual-servers.ts";
 
 type Ending = { after(run: () => unknown): void };
 const noQuorum: Reply = { status: 503, body: { error: { code: "noQuorum", message: "too few voters" } } };
@@ -22,16 +26,40 @@ async function stubAt(t: Ending, answer: (count: number) => Reply) {
   t.after(() => stub.close());
   return stub;
 }
-function clientOf(t: Ending, options: Parameters<typeof createClient>[0]) {
-  const client = createClient(options);
+function clientOf(t: Ending, options: ClientOptions) {
+  const client = steadyClient(options);
   t.after(() => client.close());
   return client;
 }
 
 test("a call outlives a restart of its only server, however many tries that takes", async (t) => {
-  const { url } = await stubAt(t, (count) => (count < 12 ? noQuorum : written));
-  t.mock.method(Math, "random", () => 0);
-  assert.equal((await clientOf(t, { endpoints: [url] }).put("k", "v")).version, 1);
+  const { url, seen } = virtualStub(t, () => (seen.length <= 12 ? noQuorum : written));
+  const client = virtualClient(t, { endpoints: [url] }, { runtime: { ...virtualRuntime(t), random: () => 0 } });
+  assert.equal((await client.put("k", "v")).version, 1);
+  assert.equal(seen.length, 13);
+});
+
+test("a pause before another round is drawn at random", async (t) => {
+  const durationAt = async (draw: number) => {
+    const { url, seen } = virtualStub(t, () => (seen.length <= 3 ? noQuorum : written));
+    const random = t.mock.fn(() => draw);
+    const startMs = virtualClock.monotonicMs();
+    await virtualClient(t, { endpoints: [url] }, { runtime: { ...virtualRuntime(t), random } }).put("k", "v");
+    assert.deepEqual([seen.length, random.mock.callCount()], [4, 3]);
+    return virtualClock.monotonicMs() - startMs;
+  };
+  const [leastMs, halfMs] = [await durationAt(0), await durationAt(0.5)];
+  assert.ok(leastMs < 25, `the lowest draw adds no wait, but the call took ${leastMs} ms`);
+  // The backoff doubles from 50 ms.
+  assert.ok(Math.abs(halfMs - leastMs - (50 + 100 + 200) / 2) < 5, `${halfMs} ms`);
+});
+
+test("one that hangs leaves time to ask the next", async (t) => {
+  const [hanging, healthy] = [virtualStub(t, () => written), virtualStub(t, () => written)];
+  hanging.isPaused = true;
+  const client = virtualClient(t, { endpoints: [hanging.url, healthy.url], timeoutMs: 6_000 });
+  assert.equal((await client.put("k", "v")).instance, "1.7");
+  assert.deepEqual([hanging.seen.length, healthy.seen.length], [0, 1]);
 });
 
 test("triesMax ends it before its time", async (t) => {
@@ -41,13 +69,13 @@ test("triesMax ends it before its time", async (t) => {
 });
 
 test("without a quorum it says so, and not that the lost datacenters cannot be reached", async (t) => {
-  const { url } = await stubAt(t, () => noQuorum);
-  const gone = await freeUrl();
+  const { url } = virtualStub(t, () => noQuorum);
+  const gone = "http://down.test";
   for (const endpoints of [
     [url, gone],
     [gone, url],
   ]) {
-    const asked = clientOf(t, { endpoints, timeoutMs: 1_000 }).put("k", "v");
+    const asked = virtualClient(t, { endpoints, timeoutMs: 1_000 }).put("k", "v");
     await assert.rejects(asked, (thrown) => thrown instanceof NothingHappened && thrown.code === "noQuorum");
   }
 });
@@ -61,8 +89,8 @@ test("what another program answers is no answer: a write may have happened, a re
     { status: 200, body: "null" },
   ];
   for (const body of bodies) {
-    const { url } = await stubAt(t, () => body);
-    const client = clientOf(t, { endpoints: [url], triesMax: 2 });
+    const { url } = virtualStub(t, () => body);
+    const client = virtualClient(t, { endpoints: [url], triesMax: 2 });
     const says = (kind: typeof NothingHappened | typeof OutcomeUnknown) => (thrown: unknown) =>
       thrown instanceof kind && thrown.message.startsWith(`${url} does not answer as Epoxy does`);
     for (const key of ["k", "a/b"]) {
@@ -75,8 +103,8 @@ test("what another program answers is no answer: a write may have happened, a re
     await assert.rejects(client.removeReplica(3), says(OutcomeUnknown));
     await assert.rejects(client.watch().next(), says(NothingHappened));
     // Another datacenter is asked in its place.
-    const { url: right } = await stubAt(t, () => written);
-    assert.equal((await clientOf(t, { endpoints: [url, right] }).put("k", "v")).version, 1);
+    const { url: right } = virtualStub(t, () => written);
+    assert.equal((await virtualClient(t, { endpoints: [url, right] }).put("k", "v")).version, 1);
   }
 });
 
@@ -144,13 +172,11 @@ test("a short time holds while a connection is made", async (t) => {
   server.on("connection", (socket) => sockets.add(socket.on("error", () => undefined)));
   t.after(() => sockets.forEach((socket) => void socket.destroy()));
   const client = clientOf(t, { endpoints: [`https://127.0.0.1:${(server.address() as AddressInfo).port}`] });
-  const startMs = performance.now();
   await assert.rejects(
     client.put("k", "v", { timeoutMs: 50 }),
-    (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable",
+    (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable" && /no answer in \d\d ms/.test(thrown.message),
+    "the call's own timeout ends it, and not the connect timeout of 3 s",
   );
-  // The connection itself is given up after 3 s, and an answer would be waited for a second longer.
-  assert.ok(performance.now() - startMs < 2_900);
 });
 
 test("a name with several addresses has a second for each, by the client, a peer and the console", async (t) => {
@@ -166,7 +192,7 @@ test("a name with several addresses has a second for each, by the client, a peer
   t.after(() => others.close());
   await others.viewAt({ id: two, peerUrl: url, apiUrl: url }).catch(() => undefined);
   const { peers } = await pair(t);
-  await peers.request(two, health, { timeoutMs: 5_000 });
+  await peers.request(two, health, { timeoutMs: 60_000 });
   assert.equal(made.length, 3);
   for (const options of made) assert.deepEqual([options], [{ ...options, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 }]);
 });

@@ -1,13 +1,15 @@
 /** A value made of the one before, by callers who do not know of each other. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { createClient, fromWire, NothingHappened, type WireBytes } from "../../client/client.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { fromWire, NothingHappened, type WireBytes } from "../../client/client.ts";
+import { steadyClient, virtualClient } from "../support/clients.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 import { startFront } from "./front.ts";
 
 async function connect(t: TestContext) {
   const front = await startFront(t);
-  const client = createClient({ endpoints: [front.url] });
+  const client = steadyClient({ endpoints: [front.url] });
   t.after(() => client.close());
   return { client, ...front };
 }
@@ -70,9 +72,8 @@ test("it ends with its tries, its time or its signal, and with what the function
 });
 
 test("the key keeps its lease, also one that it got during the update, and can be given another", async (t) => {
-  const { places } = await servedCluster(t);
-  const client = createClient({ endpoints: [places[0].apiUrl], token: adminToken, timeoutMs: 60_000 });
-  t.after(() => client.close());
+  const { urlOf } = await virtualDatacenters(t);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
   const [first, second] = [await client.lease({ ttlMs: 600_000 }), await client.lease({ ttlMs: 600_000 })];
   const leaseOfKey = async () => (await client.get("worker"))?.lease;
   await client.put("worker", "0", { lease: first });

@@ -1,21 +1,25 @@
 /** The client's watch over a server that breaks, cuts and comes back; and over two datacenters. */
+
 import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { assembleClient } from "../../client/assemble.ts";
-import { createClient, NothingHappened } from "../../client/client.ts";
+import { NothingHappened } from "../../client/client.ts";
+import type { Agent } from "../../client/http.ts";
 import { systemRuntime } from "../../client/runtime.ts";
 import type { ProgressEvent, WatchEvent } from "../../client/types.ts";
 import { createAgent } from "../../client/undici-agent.ts";
 import { limits } from "../../protocol/limits.ts";
 import { freeUrl, startStub } from "../cli/api-stub.ts";
+import { steadyClient, steadyRuntime, virtualClient } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { listen } from "../support/virtual-network.ts";
 
 type Answer = (response: ServerResponse, after: string | null) => void;
 
 /** Answers its nth watch as the nth of `answers` says, and the last one from then on. */
-async function streams(t: TestContext, answers: readonly Answer[]) {
+function watchServer(answers: readonly Answer[]) {
   const asked: (string | null)[] = [];
   const server = createServer((request: IncomingMessage, response) => {
     const url = new URL(request.url ?? "/", "http://x");
@@ -25,13 +29,24 @@ async function streams(t: TestContext, answers: readonly Answer[]) {
     response.writeHead(200, { "content-type": "text/event-stream" });
     (answers[Math.min(asked.length, answers.length) - 1] as Answer)(response, after);
   });
+  return { asked, server };
+}
+
+/** On the virtual network, for tests in which time must pass. */
+function virtualStreams(t: TestContext, answers: readonly Answer[]) {
+  const { asked, server } = watchServer(answers);
+  return Object.assign(listen(t, server), { asked });
+}
+
+async function streams(t: TestContext, answers: readonly Answer[]) {
+  const { asked, server } = watchServer(answers);
   server.listen(0, "127.0.0.1");
   await new Promise((resolve) => server.once("listening", resolve));
   t.after(() => {
     server.closeAllConnections();
     server.close();
   });
-  return { asked, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, server };
+  return { asked, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
 }
 
 const put = (id: string) => `event: put\nid: ${id}\ndata: {"key":"k","value":"${id}","version":1,"instance":"1.1"}\n\n`;
@@ -53,7 +68,7 @@ test("a stream that breaks goes on behind the last event, also before the first 
     (response) => response.end(`${put("s:6")}event: cut\nid: s:6\ndata: {"reason":"slow"}\n\n`),
     (response) => response.write(put("s:7")),
   ]);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   assert.deepEqual(await take(client.watch(), 3), ["s:5", "s:6", "s:7"]);
   assert.deepEqual(asked, [null, "s:4", "s:5", "s:6"]);
@@ -61,27 +76,26 @@ test("a stream that breaks goes on behind the last event, also before the first 
 
 test("an event that says how old the stream is counts the time that it lay unread", async (t) => {
   let tell = () => {};
-  const { asked, url } = await streams(t, [
+  const { asked, url } = virtualStreams(t, [
     (response) => {
-      const openedMs = performance.now();
+      const openedMs = virtualClock.monotonicMs();
       tell = () => {
-        const data = { ageMs: 7, openMs: performance.now() - openedMs };
+        const data = { ageMs: 7, openMs: virtualClock.monotonicMs() - openedMs };
         response.write(`event: progress\nid: s:1\ndata: ${JSON.stringify(data)}\n\n`);
       };
       tell();
     },
   ]);
-  const client = createClient({ endpoints: [url] });
-  t.after(() => client.close());
+  const client = virtualClient(t, { endpoints: [url] });
   const watching = client.watch({ progress: true });
   const next = async () => ((await watching.next()).value as ProgressEvent).data;
   assert.deepEqual(Object.keys(await next()), ["ageMs"]);
-  const toldMs = performance.now();
+  const toldMs = virtualClock.monotonicMs();
   tell();
-  await sleep(1_000);
+  await virtualClock.sleep(1_000);
   const { ageMs } = await next();
-  const leastMs = performance.now() - toldMs;
-  assert.ok(ageMs > 0.9 * leastMs, `it says ${ageMs} ms after ${leastMs} ms`);
+  const leastMs = virtualClock.monotonicMs() - toldMs;
+  assert.ok(ageMs >= leastMs && ageMs < 1.1 * leastMs, `it says ${ageMs} ms after ${leastMs} ms`);
   assert.equal(asked.length, 1);
   await watching.return(undefined);
 });
@@ -119,35 +133,41 @@ test("an event may have two of the largest values, each with only control charac
   const value = "\0".repeat(limits.valueBytesMax);
   const data = { key: "k", value, version: 2, instance: "1.1", previous: { value, version: 1 } };
   const { url } = await streams(t, [(response) => response.write(`event: put\nid: s:1\ndata: ${JSON.stringify(data)}\n\n`)]);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
-  const { value: event } = await client.watch({ previous: true, signal: AbortSignal.timeout(20_000) }).next();
+  const { value: event } = await client.watch({ previous: true }).next();
   assert.equal(event?.data?.previous?.value, value);
 });
 
 test("a watch that does not begin in its own time is given up", async (t) => {
   const { url } = await streams(t, [() => undefined]);
-  const client = createClient({ endpoints: [url] });
+  const real = createAgent();
+  const timeoutsMs: number[] = [];
+  const openStream: Agent["openStream"] = (request) => {
+    timeoutsMs.push(request.headersMs);
+    return real.openStream(request);
+  };
+  const client = assembleClient({ endpoints: [url] }, { agent: { ...real, openStream }, runtime: steadyRuntime });
   t.after(() => client.close());
-  const startMs = performance.now();
   await assert.rejects(
     client.watch({ timeoutMs: 300 }).next(),
     (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable",
   );
-  assert.ok(performance.now() - startMs < 4_000);
+  assert.ok(timeoutsMs.length > 0 && timeoutsMs.every((ms) => ms <= 300), `it waited for ${timeoutsMs} ms`);
 });
 
 test("a stream that ends again and again before it gets on is asked for less and less often", async (t) => {
-  const { asked, url } = await streams(t, [(response) => response.write(": watching\nid: s:4\n\n", () => response.destroy())]);
-  const client = createClient({ endpoints: [url] });
-  t.after(() => client.close());
-  await take(client.watch({ after: "s:4", signal: AbortSignal.timeout(3_000) }), 1);
-  assert.ok(asked.length < 20, `asked ${asked.length} times in 3 s`);
+  const { asked, url } = virtualStreams(t, [(response) => response.write(": watching\nid: s:4\n\n", () => response.destroy())]);
+  const client = virtualClient(t, { endpoints: [url] });
+  const stop = new AbortController();
+  virtualClock.after(3_000, () => stop.abort());
+  await take(client.watch({ after: "s:4", signal: stop.signal }), 1);
+  assert.ok(asked.length > 2 && asked.length < 20, `asked ${asked.length} times in 3 s`);
 });
 
 test("one that begins with a gap asks for a position that no datacenter has", async (t) => {
   const { asked, url } = await streams(t, [(response) => response.write("event: gap\nid: s:9\ndata: {}\n\n")]);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   assert.deepEqual(await take(client.watch({ gapFirst: true }), 1), ["gap s:9"]);
   assert.deepEqual(asked, ["0:0-0"]);
@@ -159,46 +179,44 @@ test("another datacenter is watched where a balancer finds no server behind it",
   const empty = await startStub(() => ({ status: 404, body: "page not found" }));
   t.after(() => empty.close());
   const { url } = await streams(t, [(response) => response.write(put("b:1"))]);
-  const client = createClient({ endpoints: [empty.url, url] });
+  const client = steadyClient({ endpoints: [empty.url, url] });
   t.after(() => client.close());
   assert.deepEqual(await take(client.watch(), 1), ["b:1"]);
 });
 
 test("where its datacenter stays away another one is watched, and says that there is a gap", async (t) => {
-  const first = await streams(t, [(response) => response.write(put("a:1"), () => response.destroy())]);
-  const second = await streams(t, [
+  const first = virtualStreams(t, [(response) => response.write(put("a:1"), () => response.destroy())]);
+  const second = virtualStreams(t, [
     (response, after) => response.write(after === "a:1" ? "event: gap\nid: b:9\ndata: {}\n\n" : put("b:1")),
   ]);
-  const client = createClient({ endpoints: [first.url, second.url] });
-  t.after(() => client.close());
+  const client = virtualClient(t, { endpoints: [first.url, second.url] });
   const watching = client.watch();
   assert.equal((await watching.next()).value?.id, "a:1");
-  first.server.closeAllConnections();
-  first.server.close();
+  first.isListening = false;
+  first.resetConnections();
   assert.deepEqual((await watching.next()).value, { event: "gap", id: "b:9", data: null });
   await watching.return(undefined);
 });
 
 test("its datacenter has its time to come back also where nothing was written for long", async (t) => {
-  const first = await streams(t, [
-    (response) => response.write(": watching\nid: a:1\n\n", () => setTimeout(() => response.destroy(), 5_500)),
+  const first = virtualStreams(t, [
+    (response) => response.write(": watching\nid: a:1\n\n", () => virtualClock.after(5_500, () => response.destroy())),
     (response) => response.write(put("a:2")),
   ]);
-  const second = await streams(t, [(response) => response.write(put("b:1"))]);
-  const client = createClient({ endpoints: [first.url, second.url] });
-  t.after(() => client.close());
+  const second = virtualStreams(t, [(response) => response.write(put("b:1"))]);
+  const client = virtualClient(t, { endpoints: [first.url, second.url] });
   const watching = take(client.watch(), 1);
-  await new Promise((resolve) => setTimeout(resolve, 5_000));
+  await virtualClock.sleep(5_000);
   // Closed to new connections when the stream breaks, and open again a second later.
-  const { port } = new URL(first.url);
-  first.server.close();
-  setTimeout(() => first.server.listen(Number(port), "127.0.0.1"), 1_500);
+  first.isListening = false;
+  await virtualClock.sleep(1_500);
+  first.isListening = true;
   assert.deepEqual(await watching, ["a:2"]);
 });
 
 test("a client that is closed ends its watches", async (t) => {
   const { url } = await streams(t, [(response) => response.write(put("s:1"))]);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   const watching = client.watch();
   assert.equal((await watching.next()).value?.id, "s:1");
   const ended = watching.next();
@@ -207,14 +225,14 @@ test("a client that is closed ends its watches", async (t) => {
 });
 
 test("nobody there, or a wrong position: it ends with what was wrong", async (t) => {
-  const nobody = createClient({ endpoints: [await freeUrl()], timeoutMs: 300 });
+  const nobody = steadyClient({ endpoints: [await freeUrl()], timeoutMs: 300 });
   t.after(() => nobody.close());
   await assert.rejects(take(nobody.watch(), 1), (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable");
 });
 
 test("an aborted signal ends it, whatever has come already", async (t) => {
   const { url } = await streams(t, [(response) => response.write(put("s:1") + put("s:2"))]);
-  const client = createClient({ endpoints: [url] });
+  const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
   const stop = new AbortController();
   const seen: string[] = [];

@@ -184,8 +184,10 @@ describe("refused everywhere", () => {
   }
 
   test("what is not HTTP, too slow, or has endless headers", async (t) => {
-    const { app, replica } = fakeApp({ requestTimeoutMs: 300 });
-    t.after(() => app.close());
+    const { app, replica } = fakeApp();
+    // A server of its own, so that the short timeout cannot hit the other requests.
+    const impatient = fakeApp({ requestTimeoutMs: 300 }).app;
+    t.after(() => Promise.all([app.close(), impatient.close()]));
     const port = await portOf(app);
     const garbage = await raw(port, "\x00\xff garbage\r\n\r\n");
     assert.match(garbage, /^HTTP\/1\.1 400 [\s\S]*"code":"badRequest"/);
@@ -198,7 +200,7 @@ describe("refused everywhere", () => {
       /^HTTP\/1\.1 413 [\s\S]*"code":"tooLarge"/,
     );
     assert.match(
-      await raw(port, "PUT /v1/kv/a HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nslow"),
+      await raw(await portOf(impatient), "PUT /v1/kv/a HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nslow"),
       /^HTTP\/1\.1 408 [\s\S]*"code":"requestTimeout"/,
     );
     // Both are under way at once, so the read must not need the write.

@@ -1,5 +1,5 @@
-import fc from "fast-check";
 import type { Command, Expectation, Key, SimpleCommand } from "../../protocol/types.ts";
+import { fc } from "../support/fast-check.ts";
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 12 }),

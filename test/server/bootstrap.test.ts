@@ -1,17 +1,20 @@
 /** `--bootstrap` starts no second cluster beside the configured replicas. The cases with Temporal are in test/workflows/one-temporal. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { restoreKeys } from "../../proposals/backup/restore.ts";
 import { openRedisStore } from "../../proposals/store/redis.ts";
 import { peerPortOf, startWithBootstrap } from "../support/bootstrapping.ts";
-import { createMemoryCluster, formed } from "../support/memory-cluster.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
+import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
+import { useSteadySystemClock } from "../support/steady-server.ts";
 import { silentLog } from "./fake-replica.ts";
 
 const listing = (...urls: string[]) => ({ replicas: urls.map((url, i) => ({ name: `dc-${i + 2}`, peerUrl: url, apiUrl: url })) });
 
 test("an empty Redis beside a member is refused at every restart, and a restored one starts", async (t) => {
+  useSteadySystemClock(t);
   const [redis, cluster] = await Promise.all([startRedis(), formed(t, { sites: 2 })]);
   t.after(() => redis.stop());
   const config = listing(await peerPortOf(t, cluster.replica(2)));
@@ -31,6 +34,7 @@ test("an empty Redis beside a member is refused at every restart, and a restored
 });
 
 test("a first start works while the others wait or are not up, and a restart works once they are members", async (t) => {
+  useSteadySystemClock(t);
   const [redis, others] = await Promise.all([startRedis(), createMemoryCluster({ sites: 1 })]);
   t.after(() => Promise.all([redis.stop(), others.stop()]));
   const config = listing(await peerPortOf(t, others.replica(1)), `http://127.0.0.1:${await freePort()}`);

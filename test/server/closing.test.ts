@@ -3,15 +3,13 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import type { KeyState } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { closeGently } from "../../server/http/closing.ts";
-import { formed, until } from "../support/memory-cluster.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { formed, until } from "../support/steady-cluster.ts";
 import { fakeApp, fakeReplica } from "./fake-replica.ts";
 
-const hangMs = 20_000;
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`;
 
 async function connectTo(t: TestContext, app: FastifyInstance) {
@@ -27,11 +25,7 @@ async function connectTo(t: TestContext, app: FastifyInstance) {
     send: (request: string) => socket.write(request),
     said: () => text,
     closed,
-    async answered(times: number): Promise<void> {
-      const count = () => text.split("HTTP/1.1 ").length - 1;
-      for (const untilMs = performance.now() + hangMs; count() < times; await sleep(5))
-        assert.ok(performance.now() < untilMs, `only ${count()} answers: ${text}`);
-    },
+    answered: (times: number) => until(`${times} responses`, () => text.split("HTTP/1.1 ").length > times),
   };
 }
 
@@ -49,7 +43,7 @@ describe("a server that ends", () => {
     caller.send(get("/v1/kv/a?read=local"));
     await caller.answered(1);
     const { port } = app.server.address() as { port: number };
-    const ending = closeGently(app, systemClock, 5_000);
+    const ending = closeGently(app, steadyClock, 5_000);
     caller.send(get("/v1/kv/a?read=local"));
     await caller.answered(2);
     assert.equal(await caller.closed, false);
@@ -72,9 +66,10 @@ describe("a server that ends", () => {
     const app = await listening(t, { replica: fakeReplica({ read: () => held }) });
     const caller = await connectTo(t, app);
     caller.send(get("/v1/kv/a"));
-    await sleep(50);
-    const ending = closeGently(app, systemClock, 5_000);
-    await sleep(700);
+    await once(app.server, "request");
+    const ending = closeGently(app, steadyClock, 5_000);
+    // Longer than the time after which idle connections are closed.
+    await steadyClock.sleep(700);
     release({ value: Buffer.from("late"), version: 3 });
     await caller.answered(1);
     assert.equal(await caller.closed, false);
@@ -87,8 +82,8 @@ describe("a server that ends", () => {
     const silent = await connectTo(t, app);
     const waiting = await connectTo(t, app);
     waiting.send(get("/v1/kv/a"));
-    await sleep(50);
-    await closeGently(app, systemClock, 1_000);
+    await once(app.server, "request");
+    await closeGently(app, steadyClock, 1_000);
     await Promise.all([silent.closed, waiting.closed]);
     assert.equal(silent.said() + waiting.said(), "");
   });
@@ -101,14 +96,15 @@ describe("a server that ends", () => {
     const caller = await connectTo(t, app);
     caller.send("PUT /v1/kv/a HTTP/1.1\r\nhost: x\r\ncontent-length: 1\r\n\r\nv");
     await until("it is proposed", () => replica.report().inFlight === 1);
-    await closeGently(app, systemClock, 1_500, () => void replica.stop());
+    await closeGently(app, steadyClock, 1_500, () => void replica.stop());
     assert.equal(await caller.closed, false);
     assert.match(caller.said(), /^HTTP\/1.1 504.*"code":"outcomeUnknown".*"instance":"1\.\d+"/s);
   });
 
   test("is gone at once where nobody is connected", async (t) => {
     const app = await listening(t);
-    const sleepUntilTold = (_ms: number, signal?: AbortSignal) => systemClock.sleep(hangMs, signal);
-    await closeGently(app, { ...systemClock, sleep: sleepUntilTold }, hangMs);
+    const startMs = steadyClock.monotonicMs();
+    await closeGently(app, steadyClock, 20_000);
+    assert.ok(steadyClock.monotonicMs() - startMs < 500, "it does not wait for idle connections to send a request");
   });
 });

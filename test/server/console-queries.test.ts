@@ -1,10 +1,10 @@
 /** Temporal Cloud bills each query, and an open console polls every second. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { systemClock } from "../../server/clock.ts";
 import type { Overview } from "../../server/console/overview.ts";
 import { freePort } from "../support/ports.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 
 const headers = { authorization: `Bearer ${adminToken}` };
 
@@ -12,7 +12,7 @@ test("an overview costs at most one query, a settled state is reused for seconds
   const temporal = { queries: 0, phase: "settled" };
   let nowMs = 0;
   const { cluster, places } = await servedCluster(t, {
-    clock: { ...systemClock, monotonicMs: () => nowMs },
+    clock: { ...steadyClock, monotonicMs: () => nowMs },
     async reconfiguration() {
       temporal.queries++;
       return { generation: 1, phase: temporal.phase, since: 0, detail: "", workflowUrl: null, replicas: [] };

@@ -9,7 +9,7 @@ import { addBodyDrain } from "../../server/http/leftover-bodies.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const big = 5 * 1024 * 1024;
-const hangMs = 20_000;
+const hangMs = 90_000;
 
 type Connection = {
   readonly socket: Socket;

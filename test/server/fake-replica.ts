@@ -1,4 +1,5 @@
 /** A replica for tests of what stands above it: one map, every command applied at once, and everything asked written down. */
+
 import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
@@ -19,10 +20,12 @@ import type {
 import { type Live, live } from "../../server/access/live.ts";
 import type { ApiToken } from "../../server/access/tokens.ts";
 import { type AppDeps, buildApp } from "../../server/app.ts";
-import { systemClock, systemRandom } from "../../server/clock.ts";
+import { systemRandom } from "../../server/clock.ts";
 import { createConnectPeer } from "../../server/peers/connect.ts";
 import { buildPeerApp, type PeerAppDeps } from "../../server/peers/port.ts";
 import { questionAnswerer } from "../../server/routes/questions.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { useSteadyTimeouts } from "../support/steady-server.ts";
 
 export const anInstance = instanceId(1 as ReplicaId, 7 as Slot);
 export const silentLog = pino({ level: "silent" });
@@ -188,7 +191,7 @@ export function fakePeerDeps(handle: PeerAppDeps["replica"]["handle"], change: P
   return {
     replica: { handle },
     answerQuestion: () => Promise.reject(new Error("not in this test")),
-    clock: systemClock,
+    clock: steadyClock,
     random: systemRandom,
     log: silentLog,
     meter: noMeter,
@@ -207,7 +210,7 @@ export function fakeDeps({ tokens = [], ...change }: DepsChange = {}): AppDeps {
     build: "0.0.0",
     replica: fakeReplica(),
     store: fakeChanges(),
-    clock: systemClock,
+    clock: steadyClock,
     random: systemRandom,
     log: silentLog,
     meter: noMeter,
@@ -234,6 +237,7 @@ export function fakeDeps({ tokens = [], ...change }: DepsChange = {}): AppDeps {
 
 /** The peer port of a server with these parts, over a real socket: its URL. */
 export async function listenForPeers(t: { after(end: () => unknown): void }, deps: AppDeps): Promise<string> {
+  useSteadyTimeouts(t);
   const app = buildPeerApp(fakePeerDeps(deps.replica.handle, { secrets: deps.peerSecrets, answerQuestion: questionAnswerer(deps) }));
   t.after(() => app.close());
   return app.listen({ host: "127.0.0.1", port: 0 });

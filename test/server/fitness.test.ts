@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 import { redisProblems } from "../../server/parts.ts";
 import { createFitness, keepChecking } from "../../server/redis/fitness.ts";
 import { openStore } from "../../server/redis/open-store.ts";
-import { eventually } from "../support/api.ts";
+import { eventually, patienceMs } from "../support/api.ts";
 import { startRedis } from "../support/redis.ts";
 
 const EVERY_MS = 5;
@@ -27,7 +27,7 @@ test("a Redis at its maxmemory: not ready, with the reason and one line, until i
   const bars: (string | null)[] = [];
   const fitness = createFitness(log as never, (why) => void bars.push(why));
   const said = () => redisProblems({ store, fitness, replica: { report: () => ({ problems: [] }) } } as never);
-  const until = (what: string, isSo: () => boolean) => eventually(what, 20_000, async () => isSo());
+  const until = (what: string, isSo: () => boolean) => eventually(what, patienceMs, async () => isSo());
   void keepChecking(fitness, store, stop.signal, EVERY_MS);
   await until("it was looked at", () => bars.length > 0);
   assert.deepEqual(said(), []);

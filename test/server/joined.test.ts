@@ -12,9 +12,9 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { systemClock } from "../../server/clock.ts";
 import { closeGently } from "../../server/http/closing.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 import { fakeApp, fakeReplica, fakeReport } from "./fake-replica.ts";
 
 const trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -175,7 +175,7 @@ test("a request that takes long holds up no other, and a server that closes answ
   const { app, release } = await holding(t);
   const { next, incoming } = await open(app, [put("slow"), put("a"), put("b")]);
   assert.deepEqual([(await next()).request, (await next()).request], [1, 2]);
-  const closing = closeGently(app, systemClock, 10_000);
+  const closing = closeGently(app, steadyClock, 10_000);
   release();
   assert.equal((await next()).request, 0);
   if (!incoming.complete) await once(incoming, "end");

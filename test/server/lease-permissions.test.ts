@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { createClient, type RequestError } from "../../client/client.ts";
+import type { RequestError } from "../../client/client.ts";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import { PeerRefused } from "../../proposals/ports.ts";
 import { KEY_PREFIXES, LEASE_PREFIX } from "../../proposals/store/keys.ts";
@@ -11,9 +11,10 @@ import { askRedis } from "../../proposals/store/redis-probe.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createPermissions } from "../../server/redis/permissions.ts";
 import { patienceMs } from "../support/api.ts";
-import { formed, until } from "../support/memory-cluster.ts";
+import { virtualClient } from "../support/clients.ts";
 import { startShippedRedis } from "../support/redis.ts";
-import { fakeApp } from "./fake-replica.ts";
+import { formed, until } from "../support/virtual-cluster.ts";
+import { virtualServer } from "../support/virtual-servers.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const lacksLeases = "The Redis user epoxy lacks ~l:*.";
@@ -25,9 +26,8 @@ test("a new lock call throws the refusal, and a waiter that already has a lease 
   await cluster.process(1).stop();
   const { replica, store } = await cluster.start(1, { permissions });
   await until("it serves", () => replica.report().problems.length === 0);
-  const { app } = fakeApp({ replica, store });
-  const client = createClient({ endpoints: [await app.listen({ host: "127.0.0.1", port: 0 })], triesMax: 1, timeoutMs: patienceMs });
-  t.after(() => client.close().then(() => app.close()));
+  const { url } = await virtualServer(t, { replica, store });
+  const client = virtualClient(t, { endpoints: [url], triesMax: 1 });
 
   const never = { onRetry: (error: RequestError) => assert.fail(`retried: ${error.code}`) };
   await assert.rejects(client.lock("job", never, assert.fail as () => never), { name: "NothingHappened", message: /lacks ~l:\*/ });

@@ -5,8 +5,8 @@ import { Secret } from "../../server/access/secret.ts";
 import type { KeyView } from "../../server/console/key-view.ts";
 import type { LeasesView } from "../../server/console/leases-view.ts";
 import { knowFormats } from "../support/formats.ts";
-import { until } from "../support/memory-cluster.ts";
 import { servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
 
 type Asked = { readonly json?: unknown; readonly body?: string; readonly headers?: Record<string, string> };
 
@@ -92,7 +92,7 @@ test("a lease is granted, renewed, seen and ended, and its keys name it until th
   const rest = (await ask(3, `GET /v1/leases/${id}?limit=2&cursor=${first.cursor}`)).json;
   assert.deepEqual([rest.keys, rest.cursor], [["c"], null]);
 
-  const other = (await ask(1, "POST /v1/leases", { json: { ttlMs: 5_000 } })).json.id;
+  const other = (await ask(1, "POST /v1/leases", { json: { ttlMs: 60_000 } })).json.id;
   await until("another replica has both", async () => (await ask(3, "GET /v1/leases")).json.leases.length === 2);
   const page = (await ask(3, "GET /v1/leases?limit=1")).json;
   const next = (await ask(3, `GET /v1/leases?limit=1&cursor=${page.cursor}`)).json;

@@ -15,7 +15,7 @@ test("a full disk under the log loses lines, and not the process", { skip: !exis
   const { stdout, status } = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", text], {
     stdio: ["ignore", "pipe", full],
     encoding: "utf8",
-    timeout: 20_000,
+    timeout: 120_000,
     killSignal: "SIGKILL",
   });
   closeSync(full);

@@ -6,7 +6,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { buildApp } from "../../server/app.ts";
 import type { Others } from "../../server/console/others.ts";
 import { upgradeFormat } from "../../server/routes/upgrade.ts";
-import { formed } from "../support/memory-cluster.ts";
+import { formed } from "../support/virtual-cluster.ts";
 import { fakeDeps, fakeReplica } from "./fake-replica.ts";
 
 test("a transaction in doubt is 503 for a watch and 504 for a write, and no internal error", async (t) => {

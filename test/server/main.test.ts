@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { runServer } from "../../server/run-server.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
-import { until } from "../support/memory-cluster.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
+import { until } from "../support/steady-cluster.ts";
 
-test("a hangup does not end one that has a file to read again, however early it comes", { timeout: 30_000 }, async (t) => {
+test("a hangup does not end one that has a file to read again, however early it comes", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const config = join(folder, "epoxy.json");
@@ -19,15 +19,17 @@ test("a hangup does not end one that has a file to read again, however early it 
   t.after(() => {
     for (const listener of process.listeners("SIGHUP")) if (!before.includes(listener)) process.off("SIGHUP", listener);
   });
-  // Nobody listens there: it does not come to its own signals.
-  const starting = runServer(
-    loadSettings({ flags: { config, redis: `redis://127.0.0.1:${await freePort()}`, logLevel: "silent" }, environment: {} }),
-  );
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  // Its ports are taken, so it never gets as far as its own signal handlers.
+  const taken = `127.0.0.1:${redis.port}`;
+  const flags = { config, redis: redis.url, apiListen: taken, peerListen: taken, temporal: "127.0.0.1:1", logLevel: "silent" };
+  const starting = runServer(loadSettings({ flags, environment: {} }));
   assert.equal(process.listenerCount("SIGHUP"), before.length + 1);
-  await starting.catch(() => undefined);
+  await assert.rejects(starting);
 });
 
-test("a signal that comes while it starts ends it", { timeout: 30_000 }, async (t) => {
+test("a signal that comes while it starts ends it", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const flags = {
@@ -47,7 +49,7 @@ test("a signal that comes while it starts ends it", { timeout: 30_000 }, async (
   assert.equal(process.listenerCount("SIGTERM"), 0);
 });
 
-test("tokens that are written into its config file count while it serves", { timeout: 60_000 }, async (t) => {
+test("tokens that are written into its config file count while it serves", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const folder = mkdtempSync(join(tmpdir(), "epoxy-"));

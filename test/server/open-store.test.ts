@@ -1,4 +1,5 @@
 /** What is said of a Redis that cannot be used: which one, without its password, and why. */
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -11,9 +12,20 @@ import { explain } from "../../proposals/store/redis-trouble.ts";
 import { openStore } from "../../server/redis/open-store.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
+import { until } from "../support/steady-cluster.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-const open = (url: string, connectMs = 300) => openStore({ url, processId: "test", log, connectMs });
+
+/** The connect timeout is real time, so it is doubled until Redis has had time to respond. */
+async function open(url: string, connectMs = 300): Promise<unknown> {
+  try {
+    return await openStore({ url, processId: "test", log, connectMs });
+  } catch (error) {
+    const isUnanswered = /cannot be reached(?! \(connect ECONNREFUSED)/.test((error as Error).message);
+    if (!isUnanswered || connectMs > 30_000) throw error;
+    return open(url, 2 * connectMs);
+  }
+}
 
 const rows: readonly { readonly name: string; readonly args?: readonly string[]; readonly path?: string; readonly says: RegExp }[] = [
   {
@@ -77,7 +89,7 @@ test("a certificate that nobody here trusts", async (t) => {
 });
 
 test("one that still reads its data is waited for, and that is said once", async (t) => {
-  const redis = await startRedis({ args: ["--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024"] });
+  const redis = await startRedis({ args: ["--loading-process-events-interval-bytes", "1024"] });
   t.after(() => redis.stop());
   const client = new Redis(redis.url);
   // What stands in the log's snapshot it reads slowly, and answers in between.
@@ -88,10 +100,16 @@ test("one that still reads its data is waited for, and that is said once", async
   await redis.kill();
   const warned: string[] = [];
   const warn = (_: object, text: string) => void warned.push(text);
-  const restarted = redis.restart();
+  // Loading would take over a minute. The test removes the delay when it has seen enough.
+  const restarted = redis.restart(["--key-load-delay", "50000"]);
   const loading = async () => /LOADING/.test(`${await askRedis(redis.url, [["PING"]]).catch(String)}`);
   while (!(await loading())) await sleep(10);
-  const store = await openStore({ url: redis.url, processId: "test", log: { ...log, warn }, connectMs: 1_000 });
+  const connectMs = 2_000;
+  const opening = openStore({ url: redis.url, processId: "test", log: { ...log, warn }, connectMs });
+  await Promise.race([opening, until("it says that it waits", () => warned.length > 0)]);
+  await sleep(connectMs + 100);
+  await askRedis(redis.url, [["CONFIG", "SET", "key-load-delay", "0"]], 60_000);
+  const store = await opening;
   t.after(() => store.close());
   await restarted;
   assert.deepEqual(warned, ["Redis is still reading its data from disk: this process waits for it"]);

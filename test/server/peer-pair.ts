@@ -1,4 +1,5 @@
 /** Two sides of the peer port over real sockets, for its tests. */
+
 import type { TestContext } from "node:test";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerReply, PeerRequest, ReplyEnvelope, RequestEnvelope, RequestHeader } from "../../protocol/messages.ts";
@@ -6,11 +7,13 @@ import type { Epoch, Key, ReplicaId } from "../../protocol/types.ts";
 import type { Tls } from "../../server/access/certificates.ts";
 import { type Live, live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { systemClock } from "../../server/clock.ts";
 import { listen } from "../../server/http/listen.ts";
 import { createHttpPeers, type HttpPeersDeps } from "../../server/peers/client.ts";
 import { createConnectPeer } from "../../server/peers/connect.ts";
 import { buildPeerApp, type PeerAppDeps } from "../../server/peers/port.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
+import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakePeerDeps, noMeter } from "./fake-replica.ts";
 
 export const two = 2 as ReplicaId;
@@ -26,6 +29,7 @@ export const header = (to: ReplicaId | 0): RequestHeader => ({
 });
 export const secret = new Secret("s".repeat(32));
 export const kvGet = (key: string): PeerRequest => ({ kind: "kvGet", key: key as Key });
+export const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
 export const health: PeerRequest = { kind: "healthCheck" };
 /** With the largest value that there may be. */
 export const large: PeerRequest = {
@@ -62,6 +66,7 @@ export async function pair(
     readonly tls?: Live<Tls | null>;
   } = {},
 ) {
+  useSteadyTimeouts(t);
   const envelopes: RequestEnvelope[] = [];
   const handle: Handle = async (envelope) => {
     envelopes.push(envelope);
@@ -73,7 +78,7 @@ export async function pair(
   const url = `http${options.tls === undefined ? "" : "s"}://127.0.0.1:${port}`;
   const peers = createHttpPeers({
     header,
-    clock: systemClock,
+    clock: steadyClock,
     meter: noMeter,
     secrets: [],
     wan: null,
@@ -86,4 +91,23 @@ export async function pair(
     await app.close();
   });
   return { app, peers, url, port, envelopes };
+}
+
+export type Pair = Awaited<ReturnType<typeof pair>>;
+
+/** How many requests of HTTP the server gets meanwhile, beside its streams. */
+export async function postsDuring({ app }: Pick<Pair, "app">, work: () => Promise<unknown>): Promise<number> {
+  let posts = 0;
+  const count = () => void posts++;
+  app.server.on("request", count);
+  await work();
+  app.server.off("request", count);
+  return posts;
+}
+
+export async function untilStreamed({ app, peers }: Pick<Pair, "app" | "peers">): Promise<void> {
+  await until(
+    "a message goes on the stream",
+    async () => (await postsDuring({ app }, () => peers.request(two, small, { timeoutMs: 5_000 }))) === 0,
+  );
 }

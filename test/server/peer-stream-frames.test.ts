@@ -11,10 +11,10 @@ import type { Epoch, ReplicaId } from "../../protocol/types.ts";
 import { encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import { signPeerRequest, streamKey } from "../../server/access/peer-signatures.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { systemClock } from "../../server/clock.ts";
 import { type Frame, openFrames, REQUEST } from "../../server/peers/frames.ts";
 import { STREAM_PATH, STREAM_PROTOCOL } from "../../server/peers/paths.ts";
-import { eventually } from "../support/api.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
 import { header, pair, replyEnvelope, secret, two } from "./peer-pair.ts";
 
 const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
@@ -94,7 +94,7 @@ describe("a stream is closed, with a line in the log", () => {
           return write.apply(this, given);
         } as typeof write;
         stream.send(REQUEST, 1, [message]);
-        await eventually("it is answered", 5_000, () => stream.frames.length === 1);
+        await until("it is answered", () => stream.frames.length === 1);
         if (isFirst) stream.socket.destroy();
         else {
           send(stream, sent[0] as Buffer);
@@ -115,7 +115,7 @@ test("a message of another sender than the signed one is refused, and the next i
   send(REQUEST, 1, [Buffer.from("\n"), other]);
   send(REQUEST, 2, [Buffer.from("no message")]);
   send(REQUEST, 3, [message]);
-  await eventually("all are answered", 5_000, () => frames.length === 3);
+  await until("all are answered", () => frames.length === 3);
   assert.deepEqual(
     new Map(frames.map(({ number, kind }) => [number, kind])),
     new Map([
@@ -138,11 +138,11 @@ test("a caller that sends without end is not read on", async (t) => {
   const { send, frames, socket } = (await rawStream(port, [])) as Required<Awaited<ReturnType<typeof rawStream>>>;
   const long = Buffer.concat([Buffer.alloc(60_000, ","), message]);
   for (let i = 1; i <= 500; i++) send(REQUEST, i, [long]);
-  await eventually("as many as may be under way", 5_000, () => handled >= limits.peerConnectionsMax);
-  await systemClock.sleep(100);
+  await until("as many as may be under way", () => handled >= limits.peerConnectionsMax);
+  await steadyClock.sleep(100);
   // What had been read already comes too.
   assert.ok(handled < limits.peerConnectionsMax + 10, `${handled}`);
-  await eventually("all are answered in the end", 10_000, () => {
+  await until("all are answered in the end", () => {
     for (const end of ends.splice(0)) end();
     return frames.length === 500;
   });

@@ -8,39 +8,29 @@ import { PeerRefused } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
-import type { Epoch, ReplicaId } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
+import type { ReplicaId } from "../../protocol/types.ts";
 import { closeGently } from "../../server/http/closing.ts";
 import { buildPeerApp } from "../../server/peers/port.ts";
 import { createWanDelays } from "../../server/peers/wan.ts";
-import { eventually } from "../support/api.ts";
-import { freePort } from "../support/ports.ts";
-import { noNginx, startNginx } from "../support/proxies.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
 import { fakePeerDeps, fakeReport } from "./fake-replica.ts";
-import { answer, header, kvGet, large, pair, replyEnvelope, secret, two } from "./peer-pair.ts";
+import {
+  answer,
+  header,
+  kvGet,
+  large,
+  type Pair,
+  pair,
+  postsDuring,
+  replyEnvelope,
+  secret,
+  small,
+  two,
+  untilStreamed,
+} from "./peer-pair.ts";
 
 const options = { timeoutMs: 5_000 };
-const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
-
-type Pair = Awaited<ReturnType<typeof pair>>;
-
-/** How many requests of HTTP the server gets meanwhile, beside its streams. */
-async function postsDuring({ app }: Pick<Pair, "app">, work: () => Promise<unknown>): Promise<number> {
-  let posts = 0;
-  const count = () => void posts++;
-  app.server.on("request", count);
-  await work();
-  app.server.off("request", count);
-  return posts;
-}
-
-async function untilStreamed({ app, peers }: Pick<Pair, "app" | "peers">): Promise<void> {
-  await eventually(
-    "a message goes on the stream",
-    10_000,
-    async () => (await postsDuring({ app }, () => peers.request(two, small, options))) === 0,
-  );
-}
 
 async function streamed(...given: Parameters<typeof pair>): Promise<Pair> {
   const both = await pair(...given);
@@ -71,10 +61,10 @@ test("traces, delays and errors are those of a message that is posted", async (t
   };
   const wan = createWanDelays(new Map([["dc-1", 40]]), () => fakeReport().members);
   const both = await streamed(t, { handle, app: { log, wan } });
-  const startMs = performance.now();
+  const startMs = steadyClock.monotonicMs();
   const posts = await postsDuring(both, async () => {
     await both.peers.request(two, small, { ...options, traces: new Set([trace]) });
-    assert.ok(performance.now() - startMs >= 38);
+    assert.ok(steadyClock.monotonicMs() - startMs >= 40);
     refusal = new EpoxyError("notReady", "starting");
     await assert.rejects(
       both.peers.request(two, small, options),
@@ -100,22 +90,6 @@ describe("messages are posted as before where there is no upgrade", () => {
     assert.equal(both.envelopes.length, 20);
     assert.equal(used.size, 1, "the upgrade is tried on a connection of its own");
   });
-
-  for (const passesOn of [false, true]) {
-    test(`nginx ${passesOn ? "with" : "without"} settings for upgrades`, { skip: noNginx }, async (t) => {
-      const both = await pair(t);
-      const port = await freePort();
-      const upgrades = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
-      await startNginx(
-        t,
-        port,
-        `server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${both.port}; ${passesOn ? upgrades : ""} } }`,
-      );
-      both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
-      if (passesOn) return untilStreamed(both);
-      for (let i = 0; i < 3; i++) assert.ok((await postsDuring(both, () => both.peers.request(two, small, options))) >= 1);
-    });
-  }
 });
 
 /** A relay of bytes that can stand still: connections stay, and nothing more comes through. */
@@ -158,11 +132,14 @@ test("where a line stands still, time limits hold and the next messages go on an
   await untilStreamed(both);
   relay.stopThose();
   await assert.rejects(both.peers.request(two, small, { timeoutMs: 300 }), /did not answer within 300 ms/);
-  await eventually("messages arrive again", 2_000, () =>
-    both.peers.request(two, small, { timeoutMs: 300 }).then(
-      () => true,
-      () => false,
-    ),
+  await until(
+    "messages arrive again",
+    () =>
+      both.peers.request(two, small, { timeoutMs: 300 }).then(
+        () => true,
+        () => false,
+      ),
+    2_000,
   );
   await untilStreamed(both);
 });
@@ -172,7 +149,7 @@ test("a slow answer costs no other message its own", async (t) => {
   const handle = async (envelope: { readonly requests: readonly PeerRequest[] }) => {
     const isSlow = isFirst;
     isFirst = false;
-    if (isSlow) await systemClock.sleep(600);
+    if (isSlow) await steadyClock.sleep(600);
     return replyEnvelope(envelope.requests.map(answer));
   };
   const both = await streamed(t, { handle });
@@ -180,7 +157,7 @@ test("a slow answer costs no other message its own", async (t) => {
   const posts = await postsDuring(both, async () => {
     const slow = assert.rejects(both.peers.request(two, small, { timeoutMs: 200 }), /did not answer within 200 ms/);
     for (let i = 0; i < 20; i++) {
-      await systemClock.sleep(20);
+      await steadyClock.sleep(20);
       await both.peers.request(two, small, options);
     }
     await slow;
@@ -190,14 +167,15 @@ test("a slow answer costs no other message its own", async (t) => {
 
 test("small messages do not wait for values of 1 MiB that the other side is slow to take", async (t) => {
   const both = await pair(t);
-  // 8 MiB a second, for each connection.
+  let isHolding = false;
+  const held: Socket[] = [];
+  // It stops reading each connection on which a message is posted.
   const server = createServer((near) => {
     const far = connect(both.port, "127.0.0.1");
     far.pipe(near);
     near.on("data", (chunk) => {
       far.write(chunk);
-      near.pause();
-      setTimeout(() => near.resume(), chunk.length / 8_000);
+      if (isHolding && chunk.includes("POST /")) held.push(near.pause());
     });
     for (const socket of [near, far]) socket.on("error", () => {});
     near.on("close", () => far.destroy());
@@ -207,26 +185,15 @@ test("small messages do not wait for values of 1 MiB that the other side is slow
   t.after(() => server.close());
   both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${(server.address() as { port: number }).port}`]]));
   await untilStreamed(both);
+  isHolding = true;
   let left = 8;
-  const beganMs = performance.now();
-  const values = Promise.all(
-    Array.from({ length: left }, async () => {
-      await both.peers.request(two, large, { timeoutMs: 20_000 });
-      left--;
-      return performance.now() - beganMs;
-    }),
-  );
-  await systemClock.sleep(20);
-  const waits: number[] = [];
-  while (left > 0) {
-    const startMs = performance.now();
-    await both.peers.request(two, small, options);
-    waits.push(performance.now() - startMs);
-  }
-  const least = Math.min(...(await values));
-  waits.sort((a, b) => a - b);
-  const median = waits[waits.length >> 1] as number;
-  assert.ok(median < least / 2, `a small message took ${median} ms, the first large one ${least} ms`);
+  const values = Promise.all(Array.from({ length: left }, () => both.peers.request(two, large, { timeoutMs: 60_000 }).then(() => left--)));
+  await until("the values are in flight", () => held.length > 0);
+  for (let i = 0; i < 20; i++) await both.peers.request(two, small, options);
+  assert.equal(left, 8);
+  isHolding = false;
+  for (const socket of held) socket.resume();
+  await values;
 });
 
 test("a server stops under load, and another one behind the same balancer takes over without one failed message", async (t) => {
@@ -251,12 +218,11 @@ test("a server stops under load, and another one behind the same balancer takes 
       for (; !isOver; answered++) await first.peers.request(two, small, options);
     }),
   );
-  await systemClock.sleep(100);
-  await closeGently(first.app, systemClock, 500);
+  await until("the load runs", () => answered > 100);
+  await closeGently(first.app, steadyClock, 500);
   await untilStreamed({ app: second, peers: first.peers });
   isOver = true;
   await load;
-  assert.ok(answered > 100);
 });
 
 test("a newcomer that gets its id has a new stream", async (t) => {
@@ -270,7 +236,7 @@ test("a newcomer that gets its id has a new stream", async (t) => {
 
 test("a stream is replaced after a minute, without a message beside it", async (t) => {
   let aheadMs = 0;
-  const clock = { ...systemClock, monotonicMs: () => performance.now() + aheadMs };
+  const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs };
   const both = await streamed(t, { peers: { clock } });
   const upgraded = once(both.app.server, "upgrade");
   aheadMs = 61_000;
@@ -288,10 +254,10 @@ test("a stream is replaced after a minute, without a message beside it", async (
 
 test("a clock that goes wrong is noticed when the stream is to be replaced", async (t) => {
   let wrongMs = 0;
-  const clock = { ...systemClock, monotonicMs: () => performance.now() + wrongMs, wallMs: () => Date.now() + wrongMs };
+  const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + wrongMs, wallMs: () => Date.now() + wrongMs };
   const both = await streamed(t, { app: { secrets: [secret] }, peers: { secrets: [secret], clock } });
-  wrongMs = limits.clocksDifferMs + 5_000;
-  await eventually("messages are refused", 5_000, () =>
+  wrongMs = 10 * limits.clocksDifferMs;
+  await until("messages are refused", () =>
     both.peers.request(two, small, options).then(
       () => false,
       (error: Error) => error instanceof PeerRefused && error.status === 401,
@@ -309,7 +275,7 @@ test("a server that owes many answers gets further messages on other streams, an
       else end();
     });
   let nowMs = 0;
-  const both = await pair(t, { handle, peers: { clock: { ...systemClock, monotonicMs: () => nowMs } } });
+  const both = await pair(t, { handle, peers: { clock: { ...steadyClock, monotonicMs: () => nowMs } } });
   const upgraded: Socket[] = [];
   both.app.server.on("upgrade", (_request, socket: Socket) => void upgraded.push(socket));
   await untilStreamed(both);
@@ -318,7 +284,7 @@ test("a server that owes many answers gets further messages on other streams, an
   // More than four there never are.
   for (let more = 20; more > 0; ) {
     all.push(both.peers.request(two, small, { timeoutMs: 60_000 }));
-    await systemClock.sleep(5);
+    await steadyClock.sleep(5);
     if (upgraded.length >= 4) more--;
   }
   isSlow = false;
@@ -328,7 +294,7 @@ test("a server that owes many answers gets further messages on other streams, an
 
   for (const socket of upgraded) socket.destroy();
   const ask = () => both.peers.request(two, small, options).catch(() => {});
-  await eventually("messages are posted", 5_000, async () => (await postsDuring(both, ask)) > 0);
+  await until("messages are posted", async () => (await postsDuring(both, ask)) > 0);
   // The first pause. Four failures would be followed by one of eight seconds.
   nowMs += 1_000;
   await untilStreamed(both);

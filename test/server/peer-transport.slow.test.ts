@@ -1,14 +1,13 @@
 /** The metrics and the log show whether messages to a peer use the stream, through nginx as SECURITY.md configures it and without that. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import type { Epoch } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
 import { createMetrics } from "../../server/telemetry/metrics.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { until } from "../support/memory-cluster.ts";
 import { freePort } from "../support/ports.ts";
 import { noNginx, startNginx } from "../support/proxies.ts";
-import { pair, two } from "./peer-pair.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
+import { pair, postsDuring, small, two, untilStreamed } from "./peer-pair.ts";
 
 /** A peer that is reached at `port`, where nothing listens yet. */
 async function observed(t: TestContext) {
@@ -16,7 +15,7 @@ async function observed(t: TestContext) {
   const warnings: string[] = [];
   const log = { debug() {}, info() {}, warn: (_: object, text: string) => void warnings.push(text), error() {} };
   let aheadMs = 0;
-  const both = await pair(t, { peers: { meter, log, clock: { ...systemClock, monotonicMs: () => performance.now() + aheadMs } } });
+  const both = await pair(t, { peers: { meter, log, clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs } } });
   const port = await freePort();
   both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
   return {
@@ -24,7 +23,7 @@ async function observed(t: TestContext) {
     /** Skips the backoff between two attempts to open a stream. */
     send() {
       aheadMs += 31_000;
-      return both.peers.request(two, { kind: "freeze", epoch: 1 as Epoch }, { timeoutMs: 30_000 });
+      return both.peers.request(two, small, { timeoutMs: 30_000 });
     },
     has: async (via: string) => (await registry.metrics()).includes(`epoxy_peer_transport_total{peer="2",via="${via}"}`),
     startProxy: (location: string) =>
@@ -51,3 +50,19 @@ test("the nginx lines of SECURITY.md pass the stream, and a peer that was down c
   await until("a message uses the stream", () => send().then(() => has("stream")));
   assert.deepEqual(warnings, []);
 });
+
+for (const passesOn of [false, true]) {
+  test(`nginx ${passesOn ? "with" : "without"} settings for upgrades`, { skip: noNginx }, async (t) => {
+    const both = await pair(t);
+    const port = await freePort();
+    const upgrades = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;";
+    await startNginx(
+      t,
+      port,
+      `server { listen 127.0.0.1:${port}; location / { proxy_pass http://127.0.0.1:${both.port}; ${passesOn ? upgrades : ""} } }`,
+    );
+    both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${port}`]]));
+    if (passesOn) return untilStreamed(both);
+    for (let i = 0; i < 3; i++) assert.ok((await postsDuring(both, () => both.peers.request(two, small, { timeoutMs: 30_000 }))) >= 1);
+  });
+}

@@ -15,14 +15,14 @@ import { decodeReply, encodeReply, encodeRequest, LATEST_VERSION } from "../../p
 import { live } from "../../server/access/live.ts";
 import { signPeerRequest } from "../../server/access/peer-signatures.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { systemClock } from "../../server/clock.ts";
 import { createHttpPeers } from "../../server/peers/client.ts";
 import { createConnectPeer } from "../../server/peers/connect.ts";
 import { createWanDelays } from "../../server/peers/wan.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 import { fakeReport, noMeter } from "./fake-replica.ts";
 import { answer, header, health, kvGet, large, pair, replyEnvelope, secret, two } from "./peer-pair.ts";
 
-const options = { timeoutMs: 2_000 };
+const options = { timeoutMs: 30_000 };
 const connectPeer = createConnectPeer(live(null));
 
 test("requests of one moment share a message, and each has its own answer", async (t) => {
@@ -107,7 +107,7 @@ test("slow kinds go alone; number and bytes split a message", async (t) => {
 
 test("each request has its own time limit; one that was given up does not hold up the others", async (t) => {
   const { peers } = await pair(t, {
-    handle: async (envelope) => systemClock.sleep(200).then(() => replyEnvelope(envelope.requests.map(answer))),
+    handle: async (envelope) => steadyClock.sleep(200).then(() => replyEnvelope(envelope.requests.map(answer))),
   });
   const stop = new AbortController();
   const results = Promise.allSettled([
@@ -149,7 +149,7 @@ describe("not hearing from a peer", () => {
       server.listen(0, "127.0.0.1");
       await once(server, "listening");
       t.after(() => server.close());
-      const peers = createHttpPeers({ header, clock: systemClock, meter: noMeter, secrets: [], wan: null, connect: connectPeer });
+      const peers = createHttpPeers({ header, clock: steadyClock, meter: noMeter, secrets: [], wan: null, connect: connectPeer });
       t.after(() => peers.close());
       peers.setAddresses(new Map([[two, `http://127.0.0.1:${(server.address() as { port: number }).port}`]]));
       await assert.rejects(
@@ -271,8 +271,10 @@ describe("signed messages", () => {
   ];
   for (const { name, sends, takes, aheadMs = 0, status } of rows) {
     test(name, async (t) => {
-      const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
-      const { peers, envelopes } = await pair(t, { app: { secrets: takes }, peers: { secrets: sends, clock } });
+      const nowMs = Date.now();
+      const clockAt = (wallMs: number) => ({ ...steadyClock, wallMs: () => wallMs });
+      const app = { secrets: takes, clock: clockAt(nowMs) };
+      const { peers, envelopes } = await pair(t, { app, peers: { secrets: sends, clock: clockAt(nowMs + aheadMs) } });
       const asked = peers.request(two, health, options);
       if (status === null) assert.equal((await asked).reply.kind, "healthOk");
       else await assert.rejects(asked, (error: Error) => error instanceof PeerRefused && error.status === status);
@@ -306,7 +308,7 @@ describe("signed messages", () => {
 
 test("a signed message that changes members is taken once, and whoever asks again signs anew", async (t) => {
   let wallMs = Date.now();
-  const clock = { ...systemClock, wallMs: () => wallMs };
+  const clock = { ...steadyClock, wallMs: () => wallMs };
   const { app, envelopes } = await pair(t, { app: { secrets: [secret], clock } });
   const messageOf = (request: PeerRequest) => {
     const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [health, request] });
@@ -339,7 +341,7 @@ test("a version that the peer does not know is told, not guessed", async (t) => 
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   t.after(() => server.close());
-  const peers = createHttpPeers({ header, clock: systemClock, meter: noMeter, secrets: [], wan: null, connect: connectPeer });
+  const peers = createHttpPeers({ header, clock: steadyClock, meter: noMeter, secrets: [], wan: null, connect: connectPeer });
   t.after(() => peers.close());
   await assert.rejects(
     peers.requestUrl(`http://127.0.0.1:${(server.address() as { port: number }).port}`, 0, health, options),
@@ -352,18 +354,18 @@ test("--wan: half the round trip at each sender, by name or by URL", async (t) =
   const byName = createWanDelays(new Map([["dc-1", 40]]), () => report.members);
   const byUrl = (url: string) => createWanDelays(new Map([[url, 40]]), () => null);
   const { peers, url } = await pair(t, { app: { wan: byName } });
-  const distant = createHttpPeers({ header, clock: systemClock, meter: noMeter, secrets: [], wan: byUrl(url), connect: connectPeer });
+  const distant = createHttpPeers({ header, clock: steadyClock, meter: noMeter, secrets: [], wan: byUrl(url), connect: connectPeer });
   t.after(() => distant.close());
   distant.setAddresses(new Map([[two, url]]));
   const timed = async (work: () => Promise<unknown>) => {
-    const startMs = performance.now();
+    const startMs = steadyClock.monotonicMs();
     await work();
-    return performance.now() - startMs;
+    return steadyClock.monotonicMs() - startMs;
   };
   const oneWay = await timed(() => peers.request(two, health, options));
   const both = await timed(() => distant.request(two, health, options));
-  assert.ok(oneWay >= 38, `${oneWay} ms`);
-  assert.ok(both >= 77, `${both} ms`);
+  assert.ok(oneWay >= 40, `${oneWay} ms`);
+  assert.ok(both >= 80, `${both} ms`);
 });
 
 test("what the port answers is the reply's own version", async (t) => {

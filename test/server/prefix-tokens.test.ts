@@ -9,8 +9,8 @@ import type { ApiToken } from "../../server/access/tokens.ts";
 import { followSettings } from "../../server/settings/follow.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
-import { until } from "../support/memory-cluster.ts";
 import { servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
 import { fakeApp, silentLog } from "./fake-replica.ts";
 
 const file = {
@@ -222,7 +222,9 @@ test("a changed config file counts without a restart, a wrong one for nothing", 
   const again = () => loadSettings({ flags: { config }, environment: { EPOXY_READ_TOKEN: "always-the-same-one" } });
   const errors: string[] = [];
   const log = { ...silentLog, info: () => undefined, error: ({ error }: { error: string }) => void errors.push(error) };
-  const now = followSettings({ settings: again(), again, log: log as never });
+  const stop = new AbortController();
+  t.after(() => stop.abort());
+  const now = followSettings({ settings: again(), again, log: log as never, pollMs: 20, signal: stop.signal });
   const shown = () => now.tokens.now().map(({ token }) => token.reveal());
   assert.equal(shown().length, 6);
 

@@ -1,7 +1,7 @@
 /** POST /v1/proposals: every command and result of docs/reference.md, and one row for each thing that is refused. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
 import { Check } from "typebox/value";
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import { instanceId } from "../../protocol/ids.ts";
@@ -10,6 +10,8 @@ import type { EntryOutcome, ReplicaId, Slot } from "../../protocol/types.ts";
 import type { AppDeps } from "../../server/http/app-deps.ts";
 import { commandToJson, parseProposal } from "../../server/routes/commands.ts";
 import { ProposalBody } from "../../server/routes/schemas.ts";
+import { fc } from "../support/fast-check.ts";
+import { until } from "../support/steady-cluster.ts";
 import { anyCommandList } from "./arbitrary-commands.ts";
 import { anInstance, fakeApp, fakeChanges, fakeReplica } from "./fake-replica.ts";
 
@@ -317,10 +319,11 @@ describe("what the replica throws", () => {
       release = resolve;
     });
     const replica = fakeReplica();
-    const { app } = fakeApp({ replica: { ...replica, propose: (input) => held.then(() => replica.propose(input)) }, inFlightMax: 1 });
+    const propose = t.mock.fn<typeof replica.propose>((input) => held.then(() => replica.propose(input)));
+    const { app } = fakeApp({ replica: { ...replica, propose }, inFlightMax: 1 });
     t.after(() => app.close());
     const first = app.inject(post(one(get)));
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await until("the first is in flight", () => propose.mock.callCount() === 1);
     const second = await app.inject(post(one(get)));
     assert.equal(second.statusCode, 429);
     assert.equal(second.headers["retry-after"], "1");

@@ -6,7 +6,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { systemClock } from "../../server/clock.ts";
+import { steadyClock } from "../support/steady-clock.ts";
 import { fakeApp, fakeReplica } from "./fake-replica.ts";
 
 const post = (payload: object, headers: Record<string, string> = {}) => ({ method: "POST", url: "/v1/reads", headers, payload }) as const;
@@ -133,7 +133,7 @@ test("under overload local reads go on, and the others count by their keys", asy
   const read: Replica["read"] = (_key, mode) =>
     mode === "local" ? Promise.resolve(absent) : new Promise((resolve) => waiting.push(() => resolve(absent)));
   let nowMs = 0;
-  const clock = { ...systemClock, monotonicMs: () => nowMs, busyShare: () => 1 };
+  const clock = { ...steadyClock, monotonicMs: () => nowMs, busyShare: () => 1 };
   const { app } = fakeApp({ replica: fakeReplica({ read }), clock });
   t.after(() => app.close());
   const keys = Array.from({ length: limits.readKeysMax }, (_, i) => `k${i}`);

@@ -1,4 +1,5 @@
 /** Reloading settings from real files: all or nothing, and never silently different from what the files say. */
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { pino } from "pino";
@@ -7,7 +8,8 @@ import { createConnectPeer } from "../../server/peers/connect.ts";
 import { followSettings } from "../../server/settings/follow.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { configFolder, expired, type Files, intermediateCa, loopback } from "../support/certificates.ts";
-import { until } from "../support/memory-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
+import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakeApp } from "./fake-replica.ts";
 import { health, pair, two } from "./peer-pair.ts";
 
@@ -26,6 +28,7 @@ const NEVER_MS = 3_600_000;
 
 /** The settings of a running process. Without `pollMs` it reloads only on `hangUp`. */
 function start(t: TestContext, config: object, files: Files = {}, pollMs = NEVER_MS) {
+  useSteadyTimeouts(t);
   const folder = configFolder(t, config, files);
   const lines: string[] = [];
   const log = pino({ base: null, timestamp: false, formatters: { level: (level) => ({ level }) } }, { write: (line) => lines.push(line) });

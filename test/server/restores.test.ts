@@ -1,4 +1,5 @@
 /** Fencing tokens, leases and versions across restores, through the routes and the backup format: spec/LEASES.md steps 15 to 17. */
+
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { describe, type TestContext, test } from "node:test";
@@ -9,14 +10,15 @@ import { buildApp } from "../../server/app.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import { keysOf } from "../../server/backup/restore.ts";
 import { backupLines } from "../../server/backup/write.ts";
-import { createMemoryCluster, type Process, until } from "../support/memory-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { createMemoryCluster, type Process, until } from "../support/virtual-cluster.ts";
 import { fakeDeps } from "./fake-replica.ts";
 
 type Grant = { readonly id: string; readonly tokenBase: number };
 const sourceOf = (bytes: Buffer): Source => ({ name: "the backup", read: () => Readable.from([bytes]) });
 
 function serve(t: TestContext, { replica, store }: Pick<Process, "replica" | "store">) {
-  const app = buildApp(fakeDeps({ replica, store }));
+  const app = buildApp(fakeDeps({ replica, store, clock: virtualClock }));
   t.after(() => app.close());
   const post = (url: string, payload: object) => app.inject({ method: "POST", url, payload });
   const put = (key: string, headers: Record<string, string> = {}) =>
@@ -39,7 +41,11 @@ function serve(t: TestContext, { replica, store }: Pick<Process, "replica" | "st
 }
 
 /** Starts a cluster of one datacenter, from a backup if one is given. */
-async function start(t: TestContext, from?: Source, { wallMs = Date.now, ...options }: RestoreOptions & { wallMs?: () => number } = {}) {
+async function start(
+  t: TestContext,
+  from?: Source,
+  { wallMs = virtualClock.wallMs, ...options }: RestoreOptions & { wallMs?: () => number } = {},
+) {
   const cluster = await createMemoryCluster({ sites: 1, wallMs });
   t.after(() => cluster.stop());
   if (from !== undefined) {
@@ -59,7 +65,7 @@ function assertGrowing(tokens: readonly number[]): void {
   assert.ok(isGrowing, `tokens: ${tokens.join(", ")}`);
 }
 
-describe("restores", { concurrency: true }, () => {
+describe("restores", () => {
   test("tokens grow when one backup is restored twice in a row, and an older backup after a newer one", async (t) => {
     const first = await start(t);
     const tokens = [await first.token()];
@@ -89,10 +95,10 @@ describe("restores", { concurrency: true }, () => {
     const restored = await start(t, await (await start(t)).backup());
     const backup = await restored.backup();
     const tokens = [await restored.token(), await restored.token()];
-    const behind = await start(t, backup, { wallMs: () => Date.now() - 60_000 });
+    const behind = await start(t, backup, { wallMs: () => virtualClock.wallMs() - 60_000 });
     tokens.push(await behind.token());
     assert.match(behind.cluster.process(1).warnings.join(), /--tokens-above/);
-    const ahead = await start(t, await behind.backup(), { wallMs: () => Date.now() + 300 * 365 * 86_400_000 });
+    const ahead = await start(t, await behind.backup(), { wallMs: () => virtualClock.wallMs() + 300 * 365 * 86_400_000 });
     tokens.push(await ahead.token());
     tokens.push(await (await start(t, backup, { tokensAbove: tokens.at(-1) as number })).token());
     assertGrowing(tokens);
@@ -104,10 +110,10 @@ describe("restores", { concurrency: true }, () => {
     const backupWith = async (restores: number) =>
       sourceOf(Buffer.concat(await Readable.from(backupLines(store, { ...head, restores })).toArray()));
     const backup = await backupWith(3);
-    const in1970 = await start(t, backup, { wallMs: () => (Date.now() % 1e9) + 1e9 });
+    const in1970 = await start(t, backup, { wallMs: () => (virtualClock.wallMs() % 1e9) + 1e9 });
     assertGrowing([4 * 2 ** 32 - 1, await in1970.token(), await (await start(t, backup)).token()]);
     await assert.rejects(checkBackup(await backupWith(2 ** 21)), /base of fencing tokens/);
-    assert.ok(newTokenBase(restoredVersion(TOKEN_BASE_MAX), Date.now()).base + 2 ** 47 < 2 ** 53);
+    assert.ok(newTokenBase(restoredVersion(TOKEN_BASE_MAX), virtualClock.wallMs()).base + 2 ** 47 < 2 ** 53);
   });
 
   test("a lease of the old cluster keeps its keys and takes no new one", async (t) => {

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pino } from "pino";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { systemClock } from "../../server/clock.ts";
-import { eventually } from "../support/api.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
 import { fakeApp, fakeReplica } from "./fake-replica.ts";
 
 const TRACE = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
@@ -60,13 +60,13 @@ test("so has who did not wait for the answer", async (t) => {
   t.after(() => app.close());
   const url = await app.listen({ host: "127.0.0.1", port: 0 });
   await assert.rejects(fetch(`${url}/v1/kv/k`, { method: "PUT", body: "v", signal: gone.signal }));
-  await eventually("there is a line", 5_000, () => lines.some(({ status }) => status === 499));
+  await until("there is a line", () => lines.some(({ status }) => status === 499));
 });
 
 test("a slow second is told by ten lines, and how many more there were", async (t) => {
   const { lines, log } = logged();
   let nowMs = 0;
-  const clock = { ...systemClock, monotonicMs: () => nowMs };
+  const clock = { ...steadyClock, monotonicMs: () => nowMs };
   const { app } = fakeApp({ log, clock, slowRequestMs: 0 });
   t.after(() => app.close());
   for (let i = 0; i < 25; i++) await app.inject({ url: "/healthz" });

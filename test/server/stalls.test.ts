@@ -1,75 +1,8 @@
-/** A replica whose Redis refuses to execute one instance stays ready. Metrics, `epoxy doctor` and `epoxy status` must show the stall. */
+/** A stalled replica reports the cause. The case with Redis and the command line is in stalls.slow.test.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import type { ReplicaReport } from "../../proposals/api.ts";
-import { openRedisStore } from "../../proposals/store/redis.ts";
-import { askRedis } from "../../proposals/store/redis-probe.ts";
-import type { Epoch, ReplicaId } from "../../protocol/types.ts";
-import { systemClock } from "../../server/clock.ts";
-import { createMetrics } from "../../server/telemetry/metrics.ts";
-import { runCli } from "../cli/api-stub.ts";
-import { createMemoryCluster, formed, set, until } from "../support/memory-cluster.ts";
-import { freePort } from "../support/ports.ts";
-import { startShippedRedis } from "../support/redis.ts";
-import { fakeApp, silentLog } from "./fake-replica.ts";
-
-test("a committed instance that Redis refuses to execute, and the frozen epoch behind it, show until the cause is corrected", async (t) => {
-  const redis = await startShippedRedis();
-  t.after(() => redis.stop());
-  const store = await openRedisStore({ url: asEpoxyUser(redis.url), processId: "test", log: silentLog });
-  let aheadMs = 0;
-  const { monotonicMs } = systemClock;
-  t.mock.method(systemClock, "monotonicMs", () => monotonicMs() + aheadMs);
-  const cluster = await createMemoryCluster({ sites: 3 });
-  t.after(() => cluster.stop().then(() => store.close()));
-  await cluster.process(3).stop();
-  const real = (await cluster.start(3, { store: () => store })).replica;
-  await cluster.form(3);
-  const port = await freePort();
-  const url = `http://127.0.0.1:${port}`;
-  // Only this datacenter has a server, so the commands are shown no other.
-  const report = (): ReplicaReport => {
-    const { members, ...rest } = real.report();
-    const own = members?.members.filter(({ id }) => id === 3).map((member) => ({ ...member, apiUrl: url })) ?? [];
-    return { ...rest, members: members && { ...members, members: own } };
-  };
-  const replica = { ...real, report, reportNow: async () => report() };
-  const { app } = fakeApp({ replica, store, metrics: createMetrics(() => replica.report()).registry });
-  t.after(() => app.close());
-  await app.listen({ host: "127.0.0.1", port });
-  const gauge = async (name: string) => Number(new RegExp(`^${name} (.+)$`, "m").exec((await app.inject("/metrics")).body)?.[1]);
-  const gauges = () => Promise.all(["epoxy_oldest_unexecuted_seconds", "epoxy_epoch_frozen_seconds"].map(gauge));
-  await until("nothing is stalled", async () => (await gauges()).every((seconds) => seconds === 0));
-
-  // Of the values only the members key is left, as in an ACL that lacks a prefix. Voting needs no values.
-  const setKeys = (...patterns: string[]) => askRedis(redis.url, [["ACL", "SETUSER", "epoxy", "resetkeys", ...patterns]]);
-  await setKeys("~[^v]*", "~v:");
-  await cluster.propose(1, set("k", "refused"));
-  await until("the cause is known", () => /Redis/.test(replica.report().unexecuted?.cause ?? ""));
-  assert.deepEqual(report().problems, []);
-  await cluster.replica(1).changeVoters([1, 2] as ReplicaId[], { timeoutMs: 30_000 });
-  await until("the epoch is closed", () => /must execute first/.test(report().frozenEpoch?.cause ?? ""));
-  await real.reportNow();
-  aheadMs += 15_000;
-
-  for (const seconds of await gauges()) assert.ok(seconds >= 15, `${seconds}`);
-  const [doctor, status] = await Promise.all([runCli(["doctor", "--api", url]), runCli(["status", "--api", url])]);
-  assert.match(
-    doctor.stdout,
-    /^BAD\tdatacenter 3 \(dc-3\) execution\tlog entry 1\.\d+ is committed, but has not executed for \d+ s: Redis /m,
-  );
-  assert.match(
-    doctor.stdout,
-    /^BAD\tdatacenter 3 \(dc-3\) epoch\tepoch 2 has been frozen for \d+ s: instance 1\.\d+ must execute first: Redis /m,
-  );
-  assert.match(status.stderr, /dc-3: epoch 2 has been frozen/);
-
-  await setKeys("~*");
-  await until("both end", async () => (await gauges()).every((seconds) => seconds === 0));
-  assert.equal(await cluster.local(3, "k"), "refused");
-  assert.doesNotMatch((await runCli(["doctor", "--api", url])).stdout, /\(dc-3\) (execution|epoch)/);
-});
+import type { Epoch } from "../../protocol/types.ts";
+import { formed, until } from "../support/virtual-cluster.ts";
 
 test("an epoch that is frozen without a quorum names that as its cause, and ends when the quorum is back", async (t) => {
   const cluster = await formed(t);
@@ -80,4 +13,5 @@ test("an epoch that is frozen without a quorum names that as its cause, and ends
   await until("the cause is known", () => /too few voters/.test(replica.report().frozenEpoch?.cause ?? ""));
   cluster.heal();
   await until("the epoch ends", () => replica.report().frozenEpoch === null);
+  assert.ok(replica.report().epoch > epoch);
 });

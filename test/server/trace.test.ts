@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { traceHeaders, traceOf, tracesOf } from "../../server/telemetry/trace.ts";
-import { createMemoryCluster, set } from "../support/memory-cluster.ts";
+import { createMemoryCluster, set } from "../support/virtual-cluster.ts";
 
 const trace = (n: number) => `00-${n.toString(16).padStart(32, "0")}-00f067aa0ba902b7-01`;
 

@@ -8,7 +8,7 @@ import { encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts"
 import { signPeerRequest } from "../../server/access/peer-signatures.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { PEER_CONTENT_TYPE, peerPath } from "../../server/peers/paths.ts";
-import { eventually } from "../support/api.ts";
+import { until } from "../support/steady-cluster.ts";
 import { header, health, pair, secret, two } from "./peer-pair.ts";
 
 const path = peerPath(LATEST_VERSION);
@@ -49,7 +49,7 @@ test("a signature that does not fit is refused before the body has come", async 
 
 test("messages signed as by version 0.1.0 are taken, and bounded all together", async (t) => {
   const begin = strangerOf(t);
-  const { port, envelopes } = await pair(t, { app: { secrets: [secret] } });
+  const { app, port, envelopes } = await pair(t, { app: { secrets: [secret] } });
   const whole = async (headers: Record<string, string>) => {
     const sent = { method: "POST", headers: { "content-type": PEER_CONTENT_TYPE, ...headers }, body } as const;
     return (await fetch(`http://127.0.0.1:${port}${path}`, sent)).status;
@@ -59,12 +59,15 @@ test("messages signed as by version 0.1.0 are taken, and bounded all together", 
 
   const unended = asBefore(signedBy(new Secret("x".repeat(32))));
   const most = limits.unprovenBytesMax / limits.peerMessageBytesMax;
+  let arrived = 0;
+  app.server.on("request", () => arrived++);
   const strangers = Array.from({ length: most }, () => begin(port, unended));
-  await eventually("the bound is reached", 10_000, async () => (await whole(asBefore(signedBy(secret)))) === 503);
+  await until("all have arrived", () => arrived === most);
+  await until("the bound is reached", async () => (await whole(asBefore(signedBy(secret)))) === 503);
   assert.equal(await statusOf(begin(port, unended)), 503);
   assert.equal(await whole(signedBy(secret)), 200, "whoever sends the hash is not bounded");
 
   strangers[0]?.destroy();
-  await eventually("there is room again", 10_000, async () => (await whole(asBefore(signedBy(secret)))) === 200);
+  await until("there is room again", async () => (await whole(asBefore(signedBy(secret)))) === 200);
   assert.ok(envelopes.length >= 3);
 });

@@ -1,14 +1,14 @@
 /** Watchers of a change that is large because of its previous values. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createClient } from "../../client/client.ts";
+import { steadyClient } from "../support/clients.ts";
 import { withLimits } from "../support/limits.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 
 test("watchers receive a change that alone exceeds the limit on unread data", async (t) => {
   withLimits(t, { watchUnreadBytesMax: 100_000 });
   const { places } = await servedCluster(t);
-  const client = createClient({ endpoints: [places[0].apiUrl], token: adminToken, timeoutMs: 30_000 });
+  const client = steadyClient({ endpoints: [places[0].apiUrl], token: adminToken, timeoutMs: 30_000 });
   t.after(() => client.close());
   // JSON needs six characters for each of these bytes, so one event is more than a socket accepts at once.
   const value = "\x01".repeat(1024 * 1024);

@@ -8,9 +8,9 @@ import type { ReplicaReport } from "../../proposals/api.ts";
 import { limits } from "../../protocol/limits.ts";
 import type { Change, Key } from "../../protocol/types.ts";
 import type { AppDeps } from "../../server/app.ts";
-import { systemClock } from "../../server/clock.ts";
-import { eventually } from "../support/api.ts";
 import { withLimits } from "../support/limits.ts";
+import { steadyClock } from "../support/steady-clock.ts";
+import { until } from "../support/steady-cluster.ts";
 import { anInstance, fakeApp, fakeChanges, fakeReplica, fakeReport } from "./fake-replica.ts";
 
 type Event = { readonly id: string; readonly event: string; readonly data: unknown };
@@ -32,25 +32,28 @@ async function serve(t: TestContext, deps: Partial<AppDeps> = {}) {
   return { app, store, url, watch: (query: string, headers: Record<string, string> = {}) => open(`${url}${query}`, headers) };
 }
 
+function parseEvent(block: string): Event {
+  const field = (name: string) => new RegExp(`^${name}: (.*)$`, "m").exec(block)?.[1] ?? "";
+  return { id: field("id"), event: field("event"), data: JSON.parse(field("data")) as unknown };
+}
+
 async function open(url: string, headers: Record<string, string>) {
   const [response] = (await once(get(url, { headers }), "response")) as [IncomingMessage];
   let text = "";
+  let rest = "";
+  const events: Event[] = [];
   response.setEncoding("utf8").on("data", (chunk: string) => {
     text += chunk;
+    rest += chunk;
+    // An event of megabytes arrives in many chunks, and is parsed once.
+    if (!chunk.includes("\n")) return;
+    const blocks = rest.split("\n\n");
+    rest = blocks.pop() ?? "";
+    events.push(...blocks.filter((block) => block.includes("event:")).map(parseEvent));
   });
-  const events = (): Event[] =>
-    text
-      .split("\n\n")
-      // What comes after the last empty line is not whole yet.
-      .slice(0, -1)
-      .filter((block) => block.includes("event:"))
-      .map((block) => {
-        const field = (name: string) => new RegExp(`^${name}: (.*)$`, "m").exec(block)?.[1] ?? "";
-        return { id: field("id"), event: field("event"), data: JSON.parse(field("data")) as unknown };
-      });
   const take = async (count: number): Promise<Event[]> => {
-    for (let tries = 0; events().length < count && tries < 200; tries++) await new Promise((resolve) => setTimeout(resolve, 10));
-    return events();
+    await until(`${count} events`, () => events.length >= count);
+    return [...events];
   };
   return { response, take, text: () => text, close: () => response.destroy() };
 }
@@ -60,7 +63,7 @@ test("puts and deletes from now on, in order, under a prefix", async (t) => {
   store.push(change(value("a1", "before", 1)));
   const watcher = await watch("?prefix=a");
   assert.equal(watcher.response.headers["content-type"], "text/event-stream");
-  await new Promise((resolve) => setTimeout(resolve, 30));
+  await until("it has its position", () => watcher.text().includes("id:"));
   store.push(change(value("a1", "é", 2), value("b", "other", 1)));
   store.push(change(value("", "members", 1)));
   store.push(change(value("a\xff", null, 3)));
@@ -92,7 +95,7 @@ test("whoever asks is told how old the stream is, once the changes before that w
   const awaitWrites = t.mock.fn(() => new Promise<void>((resolve) => (finish = resolve)));
   Object.assign(replica, { awaitWrites });
   const [asks, other] = [await watch("?progress=true"), await watch("")];
-  await eventually("the voters are asked", 10_000, () => awaitWrites.mock.callCount() === 1);
+  await until("the voters are asked", () => awaitWrites.mock.callCount() === 1);
   store.push(change(value("a", "1", 1)));
   finish();
   const [first, second] = await asks.take(2);
@@ -158,7 +161,7 @@ test("changes are read once for all, by few at a time: each may be of megabytes"
     running++;
     most.together = Math.max(most.together, running);
     most.entries = Math.max(most.entries, limit);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await steadyClock.sleep(5);
     running--;
     const page = await changes(after, limit);
     read.push(...(page?.changes ?? []).map(({ position }) => Number(position.slice(2))));
@@ -171,7 +174,7 @@ test("changes are read once for all, by few at a time: each may be of megabytes"
   const watchers = await Promise.all(queries.map((query) => watch(query)));
   for (let i = 60; i < 100; i += 5) {
     push(i + 1, i + 5);
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await steadyClock.sleep(10);
   }
   for (const [i, watcher] of watchers.entries()) {
     const from = i % 2 === 0 ? i + 1 : i % 3 === 0 ? 1 : 100;
@@ -239,7 +242,7 @@ test("a stream says where it is before its first event, so that nothing is misse
   const { store, watch } = await serve(t);
   for (const key of ["a", "b"]) store.push(change(value(key, "1", 1)));
   const first = await watch("?prefix=z");
-  for (let tries = 0; !first.text().includes("id:") && tries < 200; tries++) await new Promise((resolve) => setTimeout(resolve, 10));
+  await until("it has its position", () => first.text().includes("id:"));
   const position = /^id: (.*)$/m.exec(first.text())?.[1] ?? "";
   first.close();
   store.push(change(value("z", "1", 1)));
@@ -255,9 +258,9 @@ test("who reads nothing is cut with an event that says so, and goes on with its 
   // The wait for the reader is short; what it has not read yet it may still read.
   let isCut = false;
   const clock = {
-    ...systemClock,
+    ...steadyClock,
     async sleep(ms: number, signal?: AbortSignal) {
-      await systemClock.sleep(ms === limits.watchSlowMs ? 100 : ms, signal);
+      await steadyClock.sleep(ms === limits.watchSlowMs ? 100 : ms, signal);
       isCut ||= ms === limits.watchSlowMs && signal?.aborted !== true;
     },
   };
@@ -266,10 +269,9 @@ test("who reads nothing is cut with an event that says so, and goes on with its 
   for (let i = 0; i < 40; i++) store.push(change(value(`k${i}`, large, 1)));
   const slow = await watch("?after=i:0-0");
   slow.response.pause();
-  for (let tries = 0; !isCut && tries < 1_000; tries++) await new Promise((resolve) => setTimeout(resolve, 10));
+  await until("it is cut", () => isCut);
   slow.response.resume();
-  const ended = await Promise.race([once(slow.response, "close"), new Promise((resolve) => setTimeout(() => resolve(null), 5_000))]);
-  assert.notEqual(ended, null, "the stream ends");
+  await until("the stream ends", () => slow.response.closed);
   const text = slow.text();
   assert.match(text, /event: cut\nid: i:0-\d+\ndata: \{"reason":"slow".*\}\n\n$/);
   const seen = [...text.matchAll(/^data: \{"key":"k(\d+)"/gm)].map((match) => Number(match[1]));
@@ -295,9 +297,9 @@ test("what is not read is bounded for all together: who has waited longest is en
   const slow = [await watch("?prefix=a"), await watch("?prefix=b"), await watch("?prefix=b")] as const;
   for (const { response } of slow) response.pause();
   store.push(change(value("a", large, 1)));
-  await eventually("the first has much to read", 5_000, () => slow[0].response.socket.bytesRead > 100_000);
+  await until("the first has much to read", () => slow[0].response.socket.bytesRead > 100_000);
   store.push(change(value("b", large, 1)));
-  await eventually("the first is ended", 5_000, () => sockets[0]?.destroyed === true);
+  await until("the first is ended", () => sockets[0]?.destroyed === true);
   assert.deepEqual(
     sockets.map(({ destroyed }) => destroyed),
     [true, false, false],
@@ -336,7 +338,7 @@ test("a watch ends when its datacenter no longer votes", async (t) => {
   let status: ReplicaReport["status"] = "active";
   const { watch } = await serve(t, { replica: fakeReplica({ report: () => fakeReport({ status }) }) });
   const watcher = await watch("");
-  const ended = once(watcher.response, "end", { signal: AbortSignal.timeout(5_000) });
+  const ended = once(watcher.response, "end");
   status = "removed";
   await ended;
 });
@@ -361,7 +363,7 @@ test("who comes while Redis takes its time counts, and is forgotten when it leav
   client.destroy();
   await once(socket, "close");
   answered.abort();
-  await eventually("its place is free", 5_000, async () => {
+  await until("its place is free", async () => {
     const next = await watch("");
     next.close();
     return next.response.statusCode === 200;
@@ -377,12 +379,12 @@ test("how many changes are kept is stated where the request is described", async
 
 test("a calm stream says something as often as it promises", async (t) => {
   let aheadMs = 0;
-  const { watch } = await serve(t, { clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs } });
+  const { watch } = await serve(t, { clock: { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs } });
   const watcher = await watch("");
   const promisedMs = Number(watcher.response.headers["epoxy-heartbeat-ms"]);
   assert.ok(promisedMs > 0 && promisedMs < 5_000, "the client looks into a silence of 5 s");
-  await eventually("it is open", 10_000, () => watcher.text().includes("watching"));
+  await until("it is open", () => watcher.text().includes("watching"));
   aheadMs = promisedMs + 1;
-  await eventually("it says that it is there", 10_000, () => watcher.text().includes("still here"));
+  await until("it says that it is there", () => watcher.text().includes("still here"));
   watcher.close();
 });

@@ -7,8 +7,8 @@ import type { Replica } from "../../proposals/api.ts";
 import { runServer } from "../../server/run-server.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { fakeDeps, listenForPeers } from "../server/fake-replica.ts";
-import { until } from "./memory-cluster.ts";
 import { freePorts } from "./ports.ts";
+import { until } from "./steady-cluster.ts";
 
 /**
  * Starts the datacenter "dc-1" and stops it again.

@@ -1,6 +1,13 @@
 /** An HTTP proxy in front of a real server, which a test tells what to do with each request. */
 import { once } from "node:events";
-import { createServer, request as forward } from "node:http";
+import {
+  type ClientRequest,
+  createServer,
+  request as httpRequest,
+  type IncomingMessage,
+  type RequestOptions,
+  type Server,
+} from "node:http";
 import type { AddressInfo } from "node:net";
 
 /** `loseResponse`: the server handles the request, and then the connection breaks. A number: the proxy itself responds with this status. */
@@ -14,13 +21,29 @@ export type FaultyProxy = {
   beforeResponse: (request: string) => unknown;
 };
 
-export async function startFaultyProxy(t: { after(run: () => unknown): void }, to: string): Promise<FaultyProxy> {
+type Ending = { after(run: () => unknown): void };
+type Network = {
+  /** @returns the server's URL */
+  listen(t: Ending, server: Server): Promise<string>;
+  request(url: string, options: RequestOptions, respond: (response: IncomingMessage) => void): ClientRequest;
+};
+
+const loopback: Network = {
+  async listen(t, server) {
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close().closeAllConnections());
+    return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  },
+  request: (url, options, respond) => httpRequest(url, { ...options, agent: false }, respond),
+};
+
+export async function startFaultyProxy(t: Ending, to: string, network: Network = loopback): Promise<FaultyProxy> {
   const server = createServer((request, response) => {
     const name = `${request.method} ${request.url}`;
     proxy.seen.push(name);
     const fault = proxy.fault(name);
     if (typeof fault === "number") return void request.resume().on("end", () => response.writeHead(fault).end());
-    const upstream = forward(`${to}${request.url}`, { method: request.method, headers: request.headers, agent: false }, async (answer) => {
+    const upstream = network.request(`${to}${request.url}`, { method: request.method, headers: request.headers }, async (answer) => {
       answer.on("error", () => response.destroy());
       await proxy.beforeResponse(name);
       if (fault === "loseResponse") return void response.destroy();
@@ -29,9 +52,7 @@ export async function startFaultyProxy(t: { after(run: () => unknown): void }, t
     request.pipe(upstream.on("error", () => response.destroy()));
     response.on("close", () => upstream.destroy());
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close().closeAllConnections());
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url = await network.listen(t, server);
   const proxy: FaultyProxy = { url, seen: [], fault: () => "none", beforeResponse: () => undefined };
   return proxy;
 }

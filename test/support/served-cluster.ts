@@ -5,7 +5,8 @@ import type { Members } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { buildApp } from "../../server/app.ts";
 import { type DepsChange, fakeDeps, listenForPeers } from "../server/fake-replica.ts";
-import { formed } from "./memory-cluster.ts";
+import { formed } from "./steady-cluster.ts";
+import { useSteadyTimeouts } from "./steady-server.ts";
 
 export const adminToken = "the-administrators-token";
 export const peerSecret = new Secret("the secret of this cluster's datacenters");
@@ -15,6 +16,7 @@ const tokens = [{ scope: "admin" as const, token: new Secret(adminToken) }];
 export type Place = { peerUrl: string; apiUrl: string };
 
 export async function servedCluster(t: TestContext, change: DepsChange = {}) {
+  useSteadyTimeouts(t);
   const cluster = await formed(t);
   const places: Place[] = [];
   const placedIn = (members: Members) => ({

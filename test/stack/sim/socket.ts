@@ -1,6 +1,8 @@
 /** A TCP connection in virtual time. Node's own HTTP client and server speak over its two ends. */
 import { Duplex } from "node:stream";
-import type { World } from "../../../sim/world.ts";
+
+/** All that a connection needs of the simulator's world. */
+type World = { readonly schedule: { nowMs(): number; after(ms: number, run: () => void): unknown } };
 
 export type Path = {
   readonly oneWayMs: number;

@@ -1,0 +1,10 @@
+/** The in-memory cluster on the steady clock, for tests in which it serves real sockets. */
+import { systemRandom } from "../../server/clock.ts";
+import { steadyClock } from "./steady-clock.ts";
+import * as virtual from "./virtual-cluster.ts";
+
+const steady = { clock: steadyClock, random: systemRandom };
+
+export const formed: typeof virtual.formed = (t, options) => virtual.formed(t, { ...steady, ...options });
+export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) => virtual.createMemoryCluster({ ...steady, ...options });
+export const until = virtual.untilOn(steadyClock);
