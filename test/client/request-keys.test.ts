@@ -88,6 +88,8 @@ test("a cluster gets the format that tells the time while calls are under way: n
   knowFormats(t, 2);
   const { cluster, urlOf } = await virtualDatacenters(t);
   knowFormats(t, 3);
+  // A slow network keeps calls in flight all the time, with few of them.
+  cluster.intercept(() => 50);
   const state = { isOver: false, done: 0 };
   const callers = [0, 1, 2, 0, 1, 2].map(async (first) => {
     const endpoints = [0, 1, 2].map((i) => urlOf(((first + i) % 3) + 1));

@@ -26,6 +26,7 @@ import { buildPeerApp, type PeerAppDeps } from "../../server/peers/port.ts";
 import { questionAnswerer } from "../../server/routes/questions.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
+import { withSchemaCache } from "./schema-cache.ts";
 
 export const anInstance = instanceId(1 as ReplicaId, 7 as Slot);
 export const silentLog = pino({ level: "silent" });
@@ -245,6 +246,6 @@ export async function listenForPeers(t: { after(end: () => unknown): void }, dep
 
 export function fakeApp(change: DepsChange = {}) {
   const replica = (change.replica ?? fakeReplica()) as FakeReplica;
-  const app = buildApp(fakeDeps({ ...change, replica }));
+  const app = withSchemaCache(buildApp(fakeDeps({ ...change, replica })));
   return { app, replica };
 }

@@ -89,7 +89,7 @@ test("a certificate that nobody here trusts", async (t) => {
 });
 
 test("one that still reads its data is waited for, and that is said once", async (t) => {
-  const redis = await startRedis({ args: ["--loading-process-events-interval-bytes", "1024"] });
+  const redis = await startRedis({ args: ["--rdbcompression", "no", "--loading-process-events-interval-bytes", "1024"] });
   t.after(() => redis.stop());
   const client = new Redis(redis.url);
   // What stands in the log's snapshot it reads slowly, and answers in between.

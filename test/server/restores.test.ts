@@ -6,19 +6,18 @@ import { describe, type TestContext, test } from "node:test";
 import { type RestoreOptions, restoreKeys } from "../../proposals/backup/restore.ts";
 import { openMemoryStore } from "../../proposals/store/memory.ts";
 import { newTokenBase, restoredVersion, TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
-import { buildApp } from "../../server/app.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import { keysOf } from "../../server/backup/restore.ts";
 import { backupLines } from "../../server/backup/write.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { createMemoryCluster, type Process, until } from "../support/virtual-cluster.ts";
-import { fakeDeps } from "./fake-replica.ts";
+import { fakeApp } from "./fake-replica.ts";
 
 type Grant = { readonly id: string; readonly tokenBase: number };
 const sourceOf = (bytes: Buffer): Source => ({ name: "the backup", read: () => Readable.from([bytes]) });
 
 function serve(t: TestContext, { replica, store }: Pick<Process, "replica" | "store">) {
-  const app = buildApp(fakeDeps({ replica, store, clock: virtualClock }));
+  const { app } = fakeApp({ replica, store, clock: virtualClock });
   t.after(() => app.close());
   const post = (url: string, payload: object) => app.inject({ method: "POST", url, payload });
   const put = (key: string, headers: Record<string, string> = {}) =>

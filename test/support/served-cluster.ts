@@ -1,10 +1,12 @@
 /** A cluster in this process as the network sees it: real replicas over memory stores, and before each the two ports of its server. */
+
 import type { TestContext } from "node:test";
 import type { Replica, ReplicaReport } from "../../proposals/api.ts";
 import type { Members } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { buildApp } from "../../server/app.ts";
 import { type DepsChange, fakeDeps, listenForPeers } from "../server/fake-replica.ts";
+import { withSchemaCache } from "../server/schema-cache.ts";
 import { formed } from "./steady-cluster.ts";
 import { useSteadyTimeouts } from "./steady-server.ts";
 
@@ -34,7 +36,7 @@ export async function servedCluster(t: TestContext, change: DepsChange = {}) {
     };
     const { store } = cluster.process(site);
     const deps = fakeDeps({ tokens, peerSecrets: [peerSecret], store, ...change, replica });
-    const app = buildApp(deps);
+    const app = withSchemaCache(buildApp(deps));
     t.after(() => app.close());
     const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
     places.push({ apiUrl, peerUrl: await listenForPeers(t, deps) });
