@@ -19,14 +19,13 @@ test("a hangup does not end one that has a file to read again, however early it 
   t.after(() => {
     for (const listener of process.listeners("SIGHUP")) if (!before.includes(listener)) process.off("SIGHUP", listener);
   });
-  const redis = await startRedis();
-  t.after(() => redis.stop());
-  // Its ports are taken, so it never gets as far as its own signal handlers.
-  const taken = `127.0.0.1:${redis.port}`;
-  const flags = { config, redis: redis.url, apiListen: taken, peerListen: taken, temporal: "127.0.0.1:1", logLevel: "silent" };
+  // Redis is not there, so it never gets as far as its own signal handlers. A fast clock shortens the connect timeout.
+  const now = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => 100 * now());
+  const flags = { config, redis: `redis://127.0.0.1:${await freePort()}`, logLevel: "silent" };
   const starting = runServer(loadSettings({ flags, environment: {} }));
   assert.equal(process.listenerCount("SIGHUP"), before.length + 1);
-  await assert.rejects(starting);
+  await assert.rejects(starting, /cannot be reached/);
 });
 
 test("a signal that comes while it starts ends it", async (t) => {
