@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import { createClient } from "../../client/client.ts";
 import type { Key } from "../../protocol/types.ts";
-import { createMemoryCluster } from "../support/memory-cluster.ts";
+import { steadyClient } from "../support/clients.ts";
 import { freePorts } from "../support/ports.ts";
 import { noApache, noNginx, startApache, startNginx } from "../support/proxies.ts";
+import { createMemoryCluster } from "../support/steady-cluster.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 /** What proxies decode, merge, resolve or refuse where it stands in a path. */
@@ -40,7 +40,7 @@ async function readAll(base: string, keys: readonly string[]): Promise<(string |
 
 /** Each key gets a value of its own by the client through the proxy, and no other key changes. */
 async function checkClient(t: TestContext, base: string, api: number): Promise<void> {
-  const client = createClient({ endpoints: [base] });
+  const client = steadyClient({ endpoints: [base], timeoutMs: 60_000 });
   t.after(() => client.close());
   await Promise.all(KEYS.map((key) => client.put(key, `of ${key}`)));
   for (const key of KEYS) assert.deepEqual((await client.get(key))?.value, `of ${key}`, base);
