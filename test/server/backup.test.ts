@@ -20,8 +20,8 @@ import { restore } from "../../server/backup/restore.ts";
 import { backupLines, FORMAT, type Head } from "../../server/backup/write.ts";
 import { altered, copied, faulty, isKey, withNewcomer } from "../proposals/newcomer.ts";
 import { noMembers } from "../protocol/arbitrary.ts";
-import { bytes, set, textOf, until } from "../support/memory-cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { bytes, set, textOf, until } from "../support/virtual-cluster.ts";
 import { silentLog } from "./fake-replica.ts";
 
 const head: Head = { epoxyBackup: 2, cluster: "test", clusterId: "c", replica: 1, epoch: 1, takenAt: "2026-01-01T00:00:00Z" };
