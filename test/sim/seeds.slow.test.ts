@@ -1,4 +1,4 @@
-/** Fresh seeds of the simulator, and the proof that a seed repeats its run. */
+/** Fresh seeds of the simulator, seeds that once failed, and the proof that a seed repeats its run. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runSeed } from "../../sim/run.ts";
@@ -20,6 +20,16 @@ describe("fresh seeds", { concurrency: SHARDS }, () => {
       assert.equal(code, 0, output);
     });
   }
+});
+
+test("no clock is turned wrong while a server still takes its datacenter for the only voter", async () => {
+  const { violation } = await runSeed({ seed: 66_000_148, replicas: 3, operations: 30, leases: true, forgetting: true });
+  assert.equal(violation, null);
+});
+
+test("a holder that has died does not ask for its lease again", async () => {
+  const { violation } = await runSeed({ seed: 68_003_746, replicas: 3, operations: 30, leases: true });
+  assert.equal(violation, null);
 });
 
 describe("one seed is one run", () => {
