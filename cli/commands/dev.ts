@@ -1,12 +1,16 @@
 import { integer } from "../context.ts";
-import { type ClusterView, type LocalCluster, startCluster } from "../dev/cluster.ts";
+import { type LocalCluster, startCluster } from "../dev/cluster.ts";
+import { invocationOf } from "../dev/invocation.ts";
 import { limits } from "../dev/layout.ts";
+import { lastCause } from "../dev/logs.ts";
+import { banner } from "../dev/messages.ts";
 import type { ProcessKind } from "../dev/processes.ts";
-import { createProgress } from "../dev/progress.ts";
+import { createProgress, createProgressLine, type Progress } from "../dev/progress.ts";
 import { sizeOfFolder, type Wanted } from "../dev/state.ts";
+import { stayUp } from "../dev/stay-up.ts";
 import { stopOnSignals } from "../dev/stop-on-signals.ts";
 import type { Died } from "../dev/supervised.ts";
-import { parseRegions, type Region, regions } from "../dev/wan.ts";
+import { parseRegions, regions } from "../dev/wan.ts";
 import { exit } from "../exit.ts";
 import { json, line, note, table } from "../output.ts";
 
@@ -19,6 +23,7 @@ type Options = {
   readonly tls?: boolean;
   readonly restart: boolean;
   readonly json?: boolean;
+  readonly verbose?: boolean;
   readonly data?: string;
 };
 
@@ -28,40 +33,57 @@ export async function dev(options: Options): Promise<void> {
     return;
   }
   const wanted = wantedOf(options);
-  const wan = options.wan === undefined ? null : regionsOf(options.wan, wanted);
-  const stopping = stopOnSignals();
+  const size = sizeOfFolder(wanted);
+  const addedRegions = size.added.map(({ region }) => region);
+  const wan = options.wan === undefined ? null : parseRegions(options.wan, size.datacenters + size.learners, addedRegions);
+  const { signal } = stopOnSignals();
+  const invocation = invocationOf("dev");
   const asJson = options.json === true;
-  const progress = createProgress(asJson ? { write: () => undefined } : process.stderr);
+  const count = size.datacenters + size.learners + size.added.length;
+  const datacenters = `${count} ${count === 1 ? "datacenter" : "datacenters"}`;
+  const progress = progressOf(options, `Starting ${datacenters}`);
   let isUp = false;
   let cluster: LocalCluster;
   try {
     cluster = await startCluster(
-      { ...wanted, regions: wan, restart: options.restart, signal: stopping.signal },
+      { ...wanted, regions: wan, restart: options.restart, signal, invocation },
       {
         onProgress: progress.say,
-        onDied: (died) => reportDeath(died, isUp),
+        // A start that fails reports the last cause itself.
+        onDied: (died) => (isUp || options.verbose === true ? reportDeath(died, isUp) : undefined),
         // With --json, the first line must describe the cluster. Restarts before it are not printed.
         onRestarted: (event) => (isUp ? reportRestart(event, asJson) : undefined),
       },
     );
   } catch (error) {
     progress.done();
-    if (!stopping.signal.aborted) throw error;
+    if (!signal.aborted) throw error;
     note("epoxy: stopped before the cluster was up");
     process.exitCode = exit.error;
     return;
   }
-  progress.done();
-  const view = await cluster.describe();
-  isUp = true;
+  progress.done(`Started ${datacenters}`);
   // A reader may want only the first line, as `head -1`. The cluster continues then.
   process.stdout.removeAllListeners("error").on("error", () => undefined);
-  if (asJson) json(view);
-  else printCluster(view, cluster.folder);
-  await stopped(stopping.signal);
-  if (!asJson) note("stopping");
-  await cluster.stop();
+  const announce = async () => {
+    const view = await cluster.describe();
+    isUp = true;
+    const { port, folder } = cluster;
+    if (asJson) json(view);
+    else line(banner({ view, port, folder, isTemporary: wanted.data === undefined, regions: wan }, invocation));
+  };
+  try {
+    await stayUp(cluster, { signal, announce, printsOperations: !asJson });
+    if (!asJson) note("stopping");
+  } finally {
+    await cluster.stop();
+  }
   process.exitCode = exit.done;
+}
+
+function progressOf(options: Options, title: string): Progress {
+  if (options.verbose === true) return createProgress(process.stderr);
+  return createProgressLine(options.json === true ? { write: () => undefined } : process.stderr, title);
 }
 
 function wantedOf(options: Options): Wanted {
@@ -78,27 +100,9 @@ function wantedOf(options: Options): Wanted {
   return Object.fromEntries(Object.entries(found).filter(([, value]) => value !== undefined)) as Wanted;
 }
 
-function regionsOf(text: string, wanted: Wanted): readonly Region[] {
-  const { datacenters, learners } = sizeOfFolder(wanted);
-  return parseRegions(text, datacenters + learners);
-}
-
-function stopped(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    // Without a timer, Node would end when all child processes are down, because a pending promise does not keep it alive.
-    const alive = setInterval(() => undefined, 60_000);
-    const end = () => {
-      clearInterval(alive);
-      resolve();
-    };
-    if (signal.aborted) end();
-    else signal.addEventListener("abort", end, { once: true });
-  });
-}
-
 function reportDeath(died: Died, isUp: boolean): void {
-  note(`${died.name} ended unexpectedly (${died.how})${isUp ? "" : " while starting"}: see its log, ${died.logFile}`);
-  if (!isUp && died.tail !== "") note(died.tail.replaceAll(/^/gm, "  | "));
+  const cause = isUp ? "" : lastCause(died.tail);
+  note(`${died.name} ended unexpectedly (${died.how})${isUp ? "" : " while starting"}: see its log, ${died.logFile}${cause}`);
 }
 
 function reportRestart(event: { datacenter: number; process: ProcessKind; pid: number }, asJson: boolean): void {
@@ -107,25 +111,4 @@ function reportRestart(event: { datacenter: number; process: ProcessKind; pid: n
     line(
       `${event.process === "temporal" ? "temporal" : `dc-${event.datacenter} ${event.process}`} was started again, process ${event.pid}`,
     );
-}
-
-function printCluster(view: ClusterView, folder: string): void {
-  line(
-    table(
-      ["id", "name", "status", "api", "redis"],
-      view.datacenters.map((each) => [each.id, each.name, each.status, each.api, each.redis]),
-    ),
-  );
-  line("");
-  line(`console      ${view.console}`);
-  line(`Temporal UI  ${view.temporal.ui}`);
-  line(`data, logs   ${folder}`);
-  const [first, ...others] = view.datacenters;
-  const last = others.at(-1) ?? first;
-  // In a checkout, the command is only found through npx.
-  const epoxy = (process.env as { npm_command?: string }).npm_command === undefined ? "epoxy" : "npx epoxy";
-  const trusting = view.ca === undefined ? "" : `NODE_EXTRA_CA_CERTS=${view.ca} `;
-  line(
-    `Try: ${trusting}${epoxy} --api ${first?.api} put greeting hello, then ${trusting}${epoxy} --api ${last?.api} get greeting. Ctrl-C stops the cluster.`,
-  );
 }

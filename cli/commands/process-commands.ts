@@ -1,5 +1,6 @@
 /** The commands that run processes: a server, a worker, a local cluster, the demo. */
 import type { Command } from "commander";
+import { registerDevCommands } from "./dev-commands.ts";
 
 /** Adds the settings. Those that are not given come from the environment (EPOXY_NAME and so on) or the config file. */
 function withSettings(command: Command): Command {
@@ -50,34 +51,5 @@ export function registerProcessCommands(program: Command): void {
     .option("--json", "print JSON")
     .addHelpText("after", "\nExamples:\n  epoxy config check --config epoxy.json\n  EPOXY_NAME=paris epoxy config check --json")
     .action(async (_options, command: Command) => (await import("./config.ts")).check(command.opts()));
-  program
-    .command("dev")
-    .description("run a whole cluster on this machine: each datacenter with its own Redis, servers and worker, and one Temporal")
-    .option("--datacenters <n>", "voting datacenters (default 3)")
-    .option("--servers <k>", "server processes in each datacenter, at most 3 (default 1)")
-    .option("--learners <l>", "additional datacenters that have all data but do not vote (default 0)")
-    .option(
-      "--port <p>",
-      "datacenter i serves clients on P+10i, peers on P+10i+1, Redis on P+10i+2, its worker's metrics on P+10i+9; Temporal on P+1, its UI on P+2 (default 7100)",
-    )
-    .option(
-      "--wan <regions>",
-      "a region for each datacenter, as in CA,VA,EU: delays messages like the distances between them (list shows the regions)",
-    )
-    .option("--tls", "use TLS for clients and between datacenters, with certificates made for this machine")
-    .option("--no-restart", "do not restart a process that dies")
-    .option("--json", "print one line of JSON when the cluster is up, and then one for each event")
-    .option("--data <dir>", "keep the state in this folder, and continue from it (default: a new temporary folder)")
-    .addHelpText(
-      "after",
-      "\nEach Redis runs with the files of deploy/redis, but also accepts redis-cli without a password.\n" +
-        "\nExamples:\n  epoxy dev\n  epoxy dev --datacenters 5 --wan CA,VA,EU,OR,JP\n  epoxy dev --data ./cluster --no-restart --json",
-    )
-    .action(async (_options, command: Command) => (await import("./dev.ts")).dev(command.opts()));
-  program
-    .command("demo", { hidden: true })
-    .description("a guided tour of a local cluster (npm run demo)")
-    .option("--exit", "stop at the end, with exit code 0 only if every step succeeded")
-    .option("--port <p>", "as in epoxy dev (default 7100)")
-    .action(async (_options, command: Command) => (await import("./demo.ts")).demo(command.opts()));
+  registerDevCommands(program);
 }

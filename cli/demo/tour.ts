@@ -1,8 +1,12 @@
 /** `npm run demo`: starts a cluster of 3 datacenters, and shows what it can do and which failures it survives. */
-import { rmSync } from "node:fs";
-import { startCluster } from "../dev/cluster.ts";
-import { createProgress } from "../dev/progress.ts";
+import { type LocalCluster, startCluster } from "../dev/cluster.ts";
+import { type Invocation, invocationOf } from "../dev/invocation.ts";
+import { lastCause } from "../dev/logs.ts";
+import { banner } from "../dev/messages.ts";
+import { createProgress, createProgressLine } from "../dev/progress.ts";
+import { stayUp } from "../dev/stay-up.ts";
 import { stopOnSignals } from "../dev/stop-on-signals.ts";
+import type { Died } from "../dev/supervised.ts";
 import { type ExitCode, exit } from "../exit.ts";
 import { note } from "../output.ts";
 import { createStage, DemoFailure, type Stage, say, title } from "./stage.ts";
@@ -10,42 +14,48 @@ import { addDatacenter, loseAndHeal, passLock, raceForKeys, verifyAll, writeEver
 
 const steps = [writeEverywhere, raceForKeys, addDatacenter, loseAndHeal, passLock, verifyAll];
 
-export async function runDemo(options: { readonly port?: number; readonly stay: boolean }): Promise<ExitCode> {
-  const stopping = stopOnSignals(new DemoFailure("stopped"));
+type DemoOptions = { readonly port?: number; readonly stay: boolean; readonly verbose: boolean };
+
+export async function runDemo(options: DemoOptions): Promise<ExitCode> {
+  const { signal } = stopOnSignals(new DemoFailure("stopped"));
+  const invocation = invocationOf("demo");
   title("Epoxy: one key-value store in several datacenters, and no leader");
-  say("   Starting 3 datacenters on this machine: each a Redis, a server and a worker, and one Temporal for them all.");
-  const progress = createProgress(process.stdout);
-  const { stay, ...size } = options;
-  const cluster = await startCluster(
-    { ...size, datacenters: 3, restart: true, signal: stopping.signal },
-    { onProgress: progress.say, onDied: ({ name, how, tail }) => note(`   ${name} ended unexpectedly (${how})\n${tail}`) },
-  );
-  progress.done();
-  const stage = createStage(cluster, stopping.signal);
+  say("   Each datacenter runs on this machine, with a Redis, a server and a worker. They share one Temporal.");
+  const cluster = await start(options, signal, invocation);
+  const stage = createStage(cluster, signal);
   let hasFailed = true;
   try {
     const code = await tour(stage);
-    hasFailed = code !== exit.done && !stopping.signal.aborted;
-    if (!stay || stopping.signal.aborted) return code;
-    const { console: page, temporal } = await cluster.describe();
-    title("The cluster stays up for you until Ctrl-C");
-    say(`   console      ${page}`);
-    say(`   Temporal UI  ${temporal.ui}`);
-    say(`   API          ${stage.places.map((place) => `http://127.0.0.1:${place.servers[0]?.apiPort}`).join("  ")}`);
-    await new Promise<void>((resolve) => {
-      const alive = setInterval(() => undefined, 60_000);
-      stopping.signal.addEventListener("abort", () => {
-        clearInterval(alive);
-        resolve();
-      });
-    });
+    hasFailed = code !== exit.done && !signal.aborted;
+    if (!options.stay || signal.aborted) return code;
+    const announce = async () => {
+      const { port, folder } = cluster;
+      title("The cluster stays up for you");
+      say(banner({ view: await cluster.describe(), port, folder, isTemporary: !hasFailed, regions: null }, invocation));
+    };
+    await stayUp(cluster, { signal, announce, printsOperations: true });
     return code;
   } finally {
     say("   Stopping.");
     await Promise.all([...stage.clients.values()].map((client) => client.close()));
-    await cluster.stop();
     // After a failure, the folder with the logs is kept.
-    if (!hasFailed) rmSync(cluster.folder, { recursive: true, force: true });
+    await cluster.stop({ keepFolder: hasFailed });
+  }
+}
+
+async function start({ port, verbose }: DemoOptions, signal: AbortSignal, invocation: Invocation): Promise<LocalCluster> {
+  const progress = verbose ? createProgress(process.stdout) : createProgressLine(process.stdout, "   Starting 3 datacenters");
+  let isUp = false;
+  // A start that fails reports the last cause itself.
+  const onDied = ({ name, how, tail }: Died) =>
+    isUp || verbose ? note(`   ${name} ended unexpectedly (${how})${lastCause(tail)}`) : undefined;
+  try {
+    const wanted = { ...(port === undefined ? {} : { port }), datacenters: 3 };
+    const cluster = await startCluster({ ...wanted, restart: true, signal, invocation }, { onProgress: progress.say, onDied });
+    isUp = true;
+    return cluster;
+  } finally {
+    progress.done(isUp ? "   Started 3 datacenters" : undefined);
   }
 }
 

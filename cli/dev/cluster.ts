@@ -1,37 +1,30 @@
 /** Runs a whole local cluster: starts it, keeps it up, adds and kills datacenters, stops it. `epoxy dev`, the demo and tests use it. */
-
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { RequestError } from "../../client/errors.ts";
 import { CommandError } from "../exit.ts";
-import { caFile, writeCertificates } from "./certificates.ts";
+import { bringUp, untilRecovered } from "./bring-up.ts";
+import { writeCertificates } from "./certificates.ts";
+import { CrashLoop, type CrashLoops, detectCrashLoops } from "./crash-loops.ts";
 import { createDatacenter, type Datacenter, type DatacenterParts } from "./datacenter.ts";
-import { addAll, clientOf, until, untilAnswers, untilSettled, type Waiting } from "./join.ts";
-import {
-  apiUrl,
-  type DatacenterPlace,
-  host,
-  type Layout,
-  layoutOf,
-  peerUrl,
-  placeOf,
-  portsOf,
-  portsOfDatacenter,
-  redisUrl,
-  type Size,
-} from "./layout.ts";
-import type { ProcessKind } from "./processes.ts";
-import { findPrograms, namespace, portIsTaken, temporalIsUp, temporalSpec } from "./processes.ts";
-import { openFolder, type Wanted, writeState } from "./state.ts";
-import { type Died, type Supervised, supervise } from "./supervised.ts";
-import { oneWayMs, type Region } from "./wan.ts";
-import { createWatchdog } from "./watchdog.ts";
+import { type Invocation, invocationOf } from "./invocation.ts";
+import { addAll, untilAnswers, untilSettled, type Waiting } from "./join.ts";
+import { type DatacenterPlace, host, type Layout, layoutOf, peerUrl, placeOf, portsOf, portsOfDatacenter } from "./layout.ts";
+import { lastProblems } from "./logs.ts";
+import { findPrograms, type ProcessKind, type Programs, portIsTaken, temporalSpec } from "./processes.ts";
+import { type DevState, openFolder, type Wanted, writeState } from "./state.ts";
+import { type Died, type Supervised, supervise, type Watching } from "./supervised.ts";
+import { type ClusterView, describe } from "./view.ts";
+import { delaysOfAdded, nextRegion, oneWayMs, type Region } from "./wan.ts";
+import { createWatchdog, type Watchdog } from "./watchdog.ts";
 
 export type ClusterEvents = {
   /** The progress of a datacenter, in words. Number 0 is Temporal. */
-  readonly onProgress?: (number: number, text: string) => void;
+  readonly onProgress?: Say;
   readonly onRestarted?: (event: { readonly datacenter: number; readonly process: ProcessKind; readonly pid: number }) => void;
   readonly onDied?: (died: Died) => void;
 };
+export type Say = Waiting["say"];
 export type ClusterOptions = Wanted & {
   readonly regions?: readonly Region[] | null;
   readonly restart: boolean;
@@ -40,40 +33,52 @@ export type ClusterOptions = Wanted & {
   /** The script that servers and workers run. Default: the one of this package. */
   readonly epoxy?: string;
   readonly signal?: AbortSignal;
-};
-
-export type DatacenterView = {
-  readonly id: number;
-  readonly name: string;
-  readonly status: string;
-  readonly api: string;
-  readonly peer: string;
-  readonly redis: string;
-  readonly pids: { readonly server: readonly number[]; readonly worker: readonly number[]; readonly redis: number | null };
-};
-export type ClusterView = {
-  readonly datacenters: readonly DatacenterView[];
-  readonly temporal: { readonly address: string; readonly ui: string; readonly namespace: string; readonly pid: number | null };
-  readonly console: string;
-  /** With --tls: the file with the certificate of the authority that callers must trust. */
-  readonly ca?: string;
+  /** For the commands that error messages suggest. */
+  readonly invocation?: Invocation;
 };
 
 export type LocalCluster = {
   readonly folder: string;
+  /** The value of `--port`, from which all ports are computed. */
+  readonly port: number;
+  /** The datacenters with which this run began. */
   readonly layout: Layout;
+  readonly watchdog: Watchdog;
+  /** All datacenters, including those added since the start. */
+  datacenters(): readonly Datacenter[];
+  /** The region of each datacenter; null without `--wan`. */
+  regions(): readonly Region[] | null;
   /** The object that `epoxy dev --json` prints first. */
   describe(): Promise<ClusterView>;
-  /** Starts the processes of one more datacenter. It waits as `joining` until it is added to the cluster. */
-  startAnother(): Promise<DatacenterPlace>;
+  /** Starts the processes of one more datacenter, and records it in the folder. It waits as `joining` until it is added to the cluster. */
+  startAnother(region?: Region, say?: Say): Promise<DatacenterPlace>;
+  /** Makes a running datacenter a voter, through the API of the member `via`. Resolves when it votes. */
+  admit(place: DatacenterPlace, via: DatacenterPlace, say: Say): Promise<void>;
+  /** Starts the processes of a datacenter that are down. Resolves when it responds, or with `untilReady` when it serves. */
+  startDatacenter(number: number, untilReady: boolean, say: Say): Promise<void>;
   /** Ends all processes of a datacenter by `kill -9`, including its Redis. They stay down. */
   killDatacenter(number: number): Promise<void>;
   reviveDatacenter(number: number): Promise<void>;
   /** The processes of a datacenter, to stop and start each of them. @throws RangeError if there is no such datacenter */
   partsOf(number: number): DatacenterParts;
   readonly temporal: Supervised;
-  /** Stops everything in this order: workers and servers, Temporal, Redis. */
-  stop(): Promise<void>;
+  /** Stops workers and servers, then Temporal, then Redis. Then deletes the folder if it is temporary, unless `keepFolder` is set. */
+  stop(options?: { readonly keepFolder: boolean }): Promise<void>;
+};
+
+/** The state that the functions of this file share. */
+type Run = {
+  readonly options: ClusterOptions;
+  readonly events: ClusterEvents;
+  readonly programs: Programs;
+  readonly layout: Layout;
+  readonly watchdog: Watchdog;
+  readonly crashLoops: CrashLoops;
+  readonly stopping: AbortController;
+  readonly all: Datacenter[];
+  state: DevState;
+  regions: readonly Region[] | null;
+  temporal: Supervised | null;
 };
 
 /** Against hanging only: a busy machine may take minutes. A process that cannot start is told much earlier. */
@@ -82,200 +87,201 @@ const startMs = { base: 180_000, perDatacenter: 15_000 };
 const portsFreeMs = 3_000;
 /** A process that ends this often before the cluster is up counts as broken. */
 const deathsAtStartMax = 3;
+const portMax = 65_535;
 
-/** Resolves once all voters vote and are ready. @throws UsageError, CommandError. No process is left running then */
+/**
+ * Resolves once all voters vote and are ready.
+ *
+ * @throws UsageError, CommandError. No process and no temporary folder is left then
+ */
 export async function startCluster(options: ClusterOptions, events: ClusterEvents = {}): Promise<LocalCluster> {
   const found = findPrograms();
-  const programs = options.epoxy === undefined ? found : { ...found, epoxy: options.epoxy };
-  const opened = openFolder(options);
-  const { folder } = opened;
-  let { state } = opened;
-  const { relayed = false } = options;
-  const layout = layoutOf(state, folder, relayed);
-  await claimPorts(portsOf(layout));
+  const { folder, state } = openFolder(options);
+  const run: Run = {
+    options,
+    events,
+    programs: options.epoxy === undefined ? found : { ...found, epoxy: options.epoxy },
+    layout: layoutOf(state, folder, options.relayed, state.added?.length),
+    watchdog: createWatchdog(),
+    crashLoops: detectCrashLoops(options.restart ? deathsAtStartMax : 1),
+    stopping: new AbortController(),
+    all: [],
+    state,
+    regions: options.regions ?? null,
+    temporal: null,
+  };
+  if (options.data === undefined) run.watchdog.add(folder);
+  options.signal?.addEventListener("abort", () => run.stopping.abort(new CommandError("the cluster is shutting down")), { once: true });
+  try {
+    return handleOf(run, await start(run));
+  } catch (error) {
+    await stop(run);
+    throw error;
+  }
+}
+
+/** @returns Temporal's process */
+async function start(run: Run): Promise<Supervised> {
+  const { layout, options } = run;
+  const invocation = options.invocation ?? invocationOf("dev");
+  // The ports of an existing cluster are part of its members' addresses.
+  const otherPorts = run.state.formed ? "" : `, or choose other ports: ${invocation.withOptions("--port N")}`;
+  await claimPorts(portsOf(layout), otherPorts);
+  if (options.signal?.aborted === true) throw new CommandError("stopped before the cluster was up");
   // Written only now: if a port was in use, there is no cluster that a later start could continue.
-  writeState(folder, state);
+  writeState(layout.folder, run.state);
   const tlsFolder = layout.datacenters[0]?.tlsFolder ?? null;
   if (tlsFolder !== null) writeCertificates(tlsFolder, [host, "localhost"]);
 
-  const stopping = new AbortController();
-  options.signal?.addEventListener("abort", () => stopping.abort(new CommandError("stopped before the cluster was up")), { once: true });
-  if (options.signal?.aborted === true) throw new CommandError("stopped before the cluster was up");
-  const starting = { is: true };
-  const watchdog = createWatchdog();
-  const onDied = (died: Died, deaths: number) => {
-    events.onDied?.(died);
-    if (starting.is && deaths >= deathsAtStartMax)
-      stopping.abort(new CommandError(`${died.name} does not start (${died.how}): see its log, ${died.logFile}`));
-  };
-  const watch = (datacenter: number, process: ProcessKind) => {
-    let deaths = 0;
-    return {
-      watchdog,
-      restart: options.restart,
-      onDied: (died: Died) => onDied(died, options.restart || !starting.is ? ++deaths : deathsAtStartMax),
-      onRestarted: (pid: number) => events.onRestarted?.({ datacenter, process, pid }),
-    };
-  };
-  const peerUrls = layout.datacenters.map((place) => peerUrl(place));
-  const make = (place: DatacenterPlace): Datacenter => {
-    const wan = options.regions == null ? null : oneWayMs(options.regions, peerUrls, place.number - 1);
-    return createDatacenter({ programs, layout, place, wan, isFormed: state.formed, watch: (kind) => watch(place.number, kind) });
-  };
-
-  const temporal = supervise(temporalSpec(programs, layout), watch(0, "temporal"));
-  const all: Datacenter[] = [];
-  const size: Size = state;
-
-  async function stop(): Promise<void> {
-    stopping.abort(new CommandError("stopped"));
-    await Promise.all(all.map((each) => each.stopNodes()));
-    await temporal.stop();
-    await Promise.all(all.map((each) => each.stopRedis()));
-    watchdog.end();
-  }
-
+  const temporal = supervise(temporalSpec(run.programs, layout), watching(run, 0, "temporal"));
+  run.temporal = temporal;
+  const peerUrls = layout.datacenters.map(peerUrl);
+  for (const place of layout.datacenters) launch(run, place, run.regions && oneWayMs(run.regions, peerUrls, place.number - 1));
   try {
-    for (const place of layout.datacenters) all.push(make(place));
-    const waiting = waitingFor(layout.datacenters.length, stopping.signal, events);
-    await bringUp({ all, layout, waiting });
-    if (!state.formed) {
-      await form(layout, waiting);
-      state = { ...state, formed: true };
-      writeState(folder, state);
-    } else {
-      await comeBack(layout, waiting);
-    }
-    starting.is = false;
+    await starting(run, null, run.events.onProgress, (waiting) => bringUp(run.all, layout, run.state.formed, waiting));
   } catch (error) {
-    await stop();
-    if (error instanceof CommandError)
-      throw new CommandError(`${error.message}; the logs are in ${folder}/logs`, error.exitCode, { cause: error });
-    throw error;
+    throw error instanceof CommandError ? withLogs(error, run, invocation) : error;
   }
+  save(run, { formed: true });
+  return temporal;
+}
 
+/** Adds the relevant log lines to the error of a failed start, because a temporary folder is deleted next. */
+function withLogs(error: CommandError, { layout, options }: Run, invocation: Invocation): CommandError {
+  const logs = join(layout.folder, "logs");
+  const lines = error instanceof CrashLoop ? "" : lastProblems(logs);
+  const toKeep = invocation.command === "dev" ? `\nTo keep the full logs, run: ${invocation.withOptions("--data DIR")}` : "";
+  const more = options.data === undefined ? toKeep : `\nThe logs are in ${logs}`;
+  return new CommandError(`${error.message}${lines}${more}`, error.exitCode, { cause: error });
+}
+
+function handleOf(run: Run, temporal: Supervised): LocalCluster {
+  const { layout, all } = run;
+  const find = (number: number) => all.find((each) => each.place.number === number);
+  const get = (number: number): Datacenter => {
+    const found = find(number);
+    if (found === undefined) throw new RangeError(`there is no datacenter ${number}`);
+    return found;
+  };
   return {
-    folder,
+    folder: layout.folder,
+    port: run.state.port,
     layout,
+    watchdog: run.watchdog,
+    datacenters: () => all,
+    regions: () => run.regions,
     describe: () => describe(layout, all, temporal.pid()),
-    async startAnother() {
-      const place = placeOf(all.length + 1, true, size, folder, relayed);
-      await claimPorts(portsOfDatacenter(place));
-      const added = make(place);
-      all.push(added);
-      const waiting = waitingFor(1, stopping.signal, events);
+    startAnother: (region, say) => startAnother(run, region, say),
+    admit: (place, via, say) =>
+      starting(run, place.number, say, async (waiting) => {
+        await addAll(via, [place], waiting);
+        await untilSettled(place, "active", [place.name], waiting);
+      }),
+    startDatacenter: (number, untilReady, say) => startDatacenter(run, get(number), untilReady, say),
+    killDatacenter: async (number) => find(number)?.kill(),
+    reviveDatacenter: async (number) => find(number)?.revive(waitingFor(1, run.stopping.signal)),
+    partsOf: (number) => get(number).parts(),
+    temporal,
+    stop: (options) => stop(run, options?.keepFolder),
+  };
+}
+
+async function startAnother(run: Run, wanted: Region | undefined, say: Say | undefined): Promise<DatacenterPlace> {
+  const { all, layout, options } = run;
+  const place = placeOf(all.length + 1, true, run.state, layout.folder, options.relayed);
+  if (place.workerPort > portMax) throw new CommandError(`${place.name} would need port ${place.workerPort}: use a lower --port`);
+  await claimPorts(portsOfDatacenter(place));
+  run.stopping.signal.throwIfAborted();
+  const regions = run.regions && [...run.regions, wanted ?? nextRegion(run.regions)];
+  const added = launch(run, place, regions && delaysOfAdded(regions, [...all.map((each) => each.place), place].map(peerUrl)));
+  try {
+    await starting(run, place.number, say, async (waiting) => {
       await added.startNodes(waiting);
       await untilAnswers(place, waiting);
-      return place;
+    });
+    // Recorded before it can become a member, so that a restart never leaves out a voter.
+    save(run, { added: [...(run.state.added ?? []), { region: regions?.at(-1) ?? null }] });
+  } catch (error) {
+    await added.stop();
+    all.splice(all.indexOf(added), 1);
+    throw error;
+  }
+  run.regions = regions;
+  return place;
+}
+
+async function startDatacenter(run: Run, datacenter: Datacenter, untilReady: boolean, say: Say): Promise<void> {
+  const { place } = datacenter;
+  const wasStopped = datacenter.isStopped();
+  if (wasStopped) await claimPorts(portsOfDatacenter(place));
+  try {
+    await starting(run, place.number, say, async (waiting) => {
+      waiting.say(place.number, "starts");
+      await datacenter.revive(waiting);
+      await untilAnswers(place, waiting);
+      if (untilReady) await untilRecovered(place, waiting);
+    });
+  } catch (error) {
+    if (wasStopped && error instanceof CrashLoop) await datacenter.stop();
+    throw error;
+  }
+}
+
+async function stop({ stopping, all, temporal, watchdog, layout, options }: Run, keepFolder = false): Promise<void> {
+  stopping.abort(new CommandError("the cluster is shutting down"));
+  await Promise.all(all.map((each) => each.stopNodes()));
+  await temporal?.stop();
+  await Promise.all(all.map((each) => each.stopRedis()));
+  // Retries, because a child of Redis that rewrites the log may outlive it for a moment.
+  if (options.data === undefined && !keepFolder) await rm(layout.folder, { recursive: true, force: true, maxRetries: 10 });
+  watchdog.end();
+}
+
+/** Creates a datacenter, which starts its Redis. */
+function launch(run: Run, place: DatacenterPlace, wan: Record<string, number> | null): Datacenter {
+  const { programs, layout, state } = run;
+  const watch = (kind: ProcessKind) => watching(run, place.number, kind);
+  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, watch });
+  run.all.push(datacenter);
+  return datacenter;
+}
+
+function watching({ watchdog, options, events, crashLoops }: Run, datacenter: number, process: ProcessKind): Watching {
+  return {
+    watchdog,
+    restart: options.restart,
+    onDied(died) {
+      events.onDied?.(died);
+      crashLoops.record(datacenter, died);
     },
-    async killDatacenter(number) {
-      await all.find((each) => each.place.number === number)?.kill();
-    },
-    async reviveDatacenter(number) {
-      await all.find((each) => each.place.number === number)?.revive(waitingFor(1, stopping.signal, events));
-    },
-    partsOf(number) {
-      const found = all.find((each) => each.place.number === number);
-      if (found === undefined) throw new RangeError(`there is no datacenter ${number}`);
-      return found.parts();
-    },
-    temporal,
-    stop,
+    onRestarted: (pid) => events.onRestarted?.({ datacenter, process, pid }),
   };
 }
 
-function waitingFor(datacenters: number, signal: AbortSignal, events: ClusterEvents): Waiting {
-  const deadlineMs = performance.now() + startMs.base + startMs.perDatacenter * datacenters;
-  return { deadlineMs, signal, say: (number, text) => events.onProgress?.(number, text) };
-}
-
-type Starting = { readonly all: readonly Datacenter[]; readonly layout: Layout; readonly waiting: Waiting };
-
-/** Starts Redis and Temporal first, which takes half a second. Servers that find both need no retries. */
-async function bringUp({ all, layout, waiting }: Starting): Promise<void> {
-  waiting.say(0, "starts");
-  await until(waiting, () => temporalIsUp(layout.temporalPort)).catch((error) => {
-    throw waiting.signal.aborted ? error : new CommandError(`Temporal does not start: see its log, ${layout.folder}/logs/temporal.log`);
-  });
-  waiting.say(0, "ready");
-  await Promise.all(
-    all.map(async (each) => {
-      await each.startNodes(waiting);
-      await untilAnswers(each.place, waiting);
-      waiting.say(each.place.number, "up");
-    }),
+/** Runs the steps of a start. They fail at the timeout, on a crash loop or when the cluster stops. @param datacenter null for all */
+function starting(run: Run, datacenter: number | null, say: Say | undefined, steps: (waiting: Waiting) => Promise<void>): Promise<void> {
+  return run.crashLoops.during(datacenter, (crashed) =>
+    steps(waitingFor(datacenter === null ? run.all.length : 1, AbortSignal.any([run.stopping.signal, crashed]), say)),
   );
 }
 
-async function form(layout: Layout, waiting: Waiting): Promise<void> {
-  const [first, ...others] = layout.datacenters;
-  if (first === undefined) throw new RangeError("a cluster has at least one datacenter");
-  await untilSettled(first, "active", [first.name], waiting);
-  await addAll(first, others, waiting);
-  const voters = layout.datacenters.filter((place) => place.voter).map((place) => place.name);
-  await Promise.all(
-    layout.datacenters.map((place) => untilSettled(place, place.voter ? "active" : "learning", place.voter ? voters : [], waiting)),
-  );
+function waitingFor(datacenters: number, signal: AbortSignal, say: Say = () => undefined): Waiting {
+  return { deadlineMs: performance.now() + startMs.base + startMs.perDatacenter * datacenters, signal, say };
 }
 
-/**
- * Waits for the datacenters of a cluster that was formed earlier. Each may have any status, because members may have been removed since.
- */
-async function comeBack(layout: Layout, waiting: Waiting): Promise<void> {
-  await Promise.all(
-    layout.datacenters.map(async (place) => {
-      const client = clientOf(place, [0], { timeoutMs: 2_000, triesMax: 1 });
-      try {
-        let status = "unknown";
-        await until(waiting, async () => {
-          status = (await client.cluster()).replica.status;
-          waiting.say(place.number, status);
-          if (status !== "active") return ["joining", "learning", "removed"].includes(status);
-          await client.raw("/readyz");
-          return true;
-        });
-        waiting.say(place.number, status === "active" ? "ready" : status);
-      } finally {
-        await client.close();
-      }
-    }),
-  );
-}
-
-async function describe(layout: Layout, all: readonly Datacenter[], temporalPid: number | null): Promise<ClusterView> {
-  const datacenters = await Promise.all(
-    all.map(async ({ place, pids }): Promise<DatacenterView> => {
-      const { id, status } = await identityOf(place);
-      return { id, name: place.name, status, api: apiUrl(place), peer: peerUrl(place), redis: redisUrl(place), pids: pids() };
-    }),
-  );
-  const temporal = { address: `${host}:${layout.temporalPort}`, ui: `http://${host}:${layout.uiPort}`, namespace, pid: temporalPid };
-  const tlsFolder = all[0]?.place.tlsFolder ?? null;
-  return { datacenters, temporal, console: `${datacenters[0]?.api}/`, ...(tlsFolder === null ? {} : { ca: caFile(tlsFolder) }) };
-}
-
-async function identityOf(place: DatacenterPlace): Promise<{ id: number; status: string }> {
-  const client = clientOf(place, [...place.servers.keys()], { timeoutMs: 3_000, triesMax: 3 });
-  try {
-    const { replica } = await client.cluster();
-    return { id: replica.id ?? place.number, status: replica.status };
-  } catch (error) {
-    if (!(error instanceof RequestError)) throw error;
-    return { id: place.number, status: "unreachable" };
-  } finally {
-    await client.close();
-  }
+function save(run: Run, changes: Partial<DevState>): void {
+  const state = { ...run.state, ...changes };
+  writeState(run.layout.folder, state);
+  run.state = state;
 }
 
 /** @throws CommandError with the port and its purpose, if it is in use */
-async function claimPorts(ports: ReadonlyMap<number, string>): Promise<void> {
+async function claimPorts(ports: ReadonlyMap<number, string>, advice = ""): Promise<void> {
   const deadlineMs = performance.now() + portsFreeMs;
   for (const [port, what] of ports) {
     while (await portIsTaken(port)) {
       if (performance.now() > deadlineMs) {
-        throw new CommandError(
-          `port ${port} (${what}) is in use: end the process that listens there, or choose others with --port (through npm: npm run demo -- --port N)`,
-        );
+        throw new CommandError(`port ${port} (${what}) is in use: stop the process that listens there${advice}`);
       }
       await sleep(100);
     }

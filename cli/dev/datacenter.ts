@@ -20,7 +20,11 @@ export type Datacenter = {
   stopNodes(): Promise<void>;
   stopRedis(): Promise<void>;
   kill(): Promise<void>;
+  /** Starts those of its processes that are down, after `kill`, `stop` or a crash. */
   revive(waiting: Waiting): Promise<void>;
+  /** Shuts all its processes down gracefully, Redis last. They stay down until `revive`. */
+  stop(): Promise<void>;
+  isStopped(): boolean;
 };
 
 type DatacenterInput = {
@@ -41,33 +45,53 @@ export function createDatacenter({ watch, ...node }: DatacenterInput): Datacente
   let workers: Supervised[] = [];
   const nodes = () => [...workers, ...servers];
   const running = (list: readonly Supervised[]) => list.map((each) => each.pid()).filter((pid) => pid !== null);
+  let isStopped = false;
+
+  async function untilNodesMayStart(waiting: Waiting): Promise<void> {
+    await until(waiting, () => redisIsUp(place));
+    if (place.balancerPort !== null && balancer === null && !waiting.signal.aborted) {
+      const peerPorts = place.servers.map(({ peerPort }) => peerPort);
+      balancer = await startBalancer(place.balancerPort, peerPorts);
+    }
+    // The cluster may have been stopped meanwhile, and nothing would stop what is started after that.
+    if (waiting.signal.aborted) closeBalancer();
+    waiting.signal.throwIfAborted();
+  }
+  function closeBalancer(): void {
+    balancer?.close();
+    balancer = null;
+  }
+  async function stopNodes(): Promise<void> {
+    await Promise.all(nodes().map((each) => each.stop()));
+    closeBalancer();
+  }
 
   return {
     place,
     async startNodes(waiting) {
       waiting.say(place.number, "starts Redis");
-      await until(waiting, () => redisIsUp(place));
-      waiting.signal.throwIfAborted();
+      await untilNodesMayStart(waiting);
       waiting.say(place.number, "starts its servers");
-      if (place.balancerPort !== null) {
-        const peerPorts = place.servers.map(({ peerPort }) => peerPort);
-        balancer = await startBalancer(place.balancerPort, peerPorts);
-      }
       servers = place.servers.map((_, index) => supervise(serverSpec(node, index), watch("server")));
       workers = [supervise(workerSpec(node), watch("worker"))];
     },
     parts: () => ({ redis, servers, workers }),
     pids: () => ({ server: running(servers), worker: running(workers), redis: redis.pid() }),
-    async stopNodes() {
-      await Promise.all(nodes().map((each) => each.stop()));
-      balancer?.close();
-    },
+    stopNodes,
     stopRedis: () => redis.stop(),
     kill: async () => void (await Promise.all([...nodes(), redis].map((each) => each.kill()))),
     async revive(waiting) {
+      waiting.signal.throwIfAborted();
+      isStopped = false;
       redis.start();
-      await until(waiting, () => redisIsUp(place));
+      await untilNodesMayStart(waiting);
       for (const each of nodes()) each.start();
     },
+    async stop() {
+      isStopped = true;
+      await stopNodes();
+      await redis.stop();
+    },
+    isStopped: () => isStopped,
   };
 }

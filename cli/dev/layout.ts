@@ -39,11 +39,14 @@ export type Size = {
 
 export const host = "127.0.0.1";
 export const limits = { datacenters: 9, learners: 20, servers: 3 } as const;
+export const defaultPort = 7_100;
 const portsPerDatacenter = 10;
 
-export function layoutOf(size: Size, folder: string, relayed = false): Layout {
-  const numbers = Array.from({ length: size.datacenters + size.learners }, (_, index) => index + 1);
-  const datacenters = numbers.map((number) => placeOf(number, number <= size.datacenters, size, folder, relayed));
+/** Voters come first, then learners, then the `added` voters of `epoxy dev add`. */
+export function layoutOf(size: Size, folder: string, relayed = false, added = 0): Layout {
+  const initial = size.datacenters + size.learners;
+  const numbers = Array.from({ length: initial + added }, (_, index) => index + 1);
+  const datacenters = numbers.map((number) => placeOf(number, number <= size.datacenters || number > initial, size, folder, relayed));
   return { folder, datacenters, temporalPort: size.port + 1, uiPort: size.port + 2 };
 }
 

@@ -28,10 +28,12 @@ export const namespace = "default";
 export function findPrograms(): Programs {
   const redis = findRedis();
   const temporal = findTemporal();
-  if (redis === null) throw new CommandError("redis-server is not on PATH: run npm run setup, or install Redis 7 or newer");
-  if (temporal === null)
-    throw new CommandError("the Temporal CLI is missing: run npm run setup, or install it and name it in TEMPORAL_CLI");
-  return { redis, temporal, epoxy: launcher };
+  if (redis !== null && temporal !== null) return { redis, temporal, epoxy: launcher };
+  const missing = [
+    ...(redis === null ? ["Redis is missing: install Valkey, or Redis 7 or newer, on PATH."] : []),
+    ...(temporal === null ? ["The Temporal CLI is missing: install it on PATH, or set TEMPORAL_CLI to its path."] : []),
+  ];
+  throw new CommandError(`${missing.join(" ")} In a checkout, npm run setup installs what is missing.`);
 }
 
 export function redisSpec(programs: Programs, layout: Layout, place: DatacenterPlace): ProcessSpec {
@@ -49,11 +51,13 @@ export function redisSpec(programs: Programs, layout: Layout, place: DatacenterP
   };
 }
 
-export function temporalSpec(programs: Programs, layout: Layout): ProcessSpec {
+export function temporalSpec(programs: Programs, layout: Layout, inherited: NodeJS.ProcessEnv = process.env): ProcessSpec {
   const args = ["server", "start-dev", "--ip", host, "--port", String(layout.temporalPort), "--ui-port", String(layout.uiPort)];
   args.push("--db-filename", join(layout.folder, "temporal.db"), "--log-level", "error");
   for (const attribute of searchAttributeArguments) args.push("--search-attribute", attribute);
-  return { name: "temporal", command: programs.temporal, args, env: process.env, logFile: log(layout, "temporal"), graceMs: 5_000 };
+  // Temporal looks up the current user at startup. For a uid without a passwd entry, as in `docker run --user`, it needs both variables.
+  const env = { ...inherited, USER: inherited["USER"] || "epoxy", HOME: inherited["HOME"] || layout.folder };
+  return { name: "temporal", command: programs.temporal, args, env, logFile: log(layout, "temporal"), graceMs: 5_000 };
 }
 
 type Node = {

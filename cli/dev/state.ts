@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, writeFile
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { CommandError, UsageError } from "../exit.ts";
-import { limits, type Size } from "./layout.ts";
+import { defaultPort, limits, type Size } from "./layout.ts";
+import type { Region } from "./wan.ts";
 
 export type Wanted = {
   readonly datacenters?: number;
@@ -19,9 +20,11 @@ export type DevState = Size & {
   readonly formed: boolean;
   /** The last process that used the folder. */
   readonly pid: number;
+  /** The datacenters that `epoxy dev add` has added, in order. Absent if there are none. The region is null without --wan. */
+  readonly added?: readonly { readonly region: Region | null }[];
 };
 
-const defaults: Size = { datacenters: 3, learners: 0, servers: 1, port: 7_100 };
+const defaults: Size = { datacenters: 3, learners: 0, servers: 1, port: defaultPort };
 
 /**
  * Opens DIR or makes a new folder. @throws UsageError for a wrong size or another size than the folder's; CommandError if the folder is in
@@ -30,7 +33,7 @@ const defaults: Size = { datacenters: 3, learners: 0, servers: 1, port: 7_100 };
 export function openFolder(wanted: Wanted): { folder: string; state: DevState } {
   const before = wanted.data === undefined ? null : readState(resolve(wanted.data));
   const size = sizeOf(wanted, before);
-  const folder = wanted.data === undefined ? mkdtempSync(join(tmpdir(), "epoxy-dev-")) : resolve(wanted.data);
+  const folder = wanted.data === undefined ? mkdtempSync(resolve(tmpdir(), "epoxy-dev-")) : resolve(wanted.data);
   if (before !== null && before.pid !== process.pid && isEpoxyDev(before.pid)) {
     throw new CommandError(
       `${folder} is in use by another epoxy dev (process ${before.pid}): stop that one, or choose another --data folder`,
@@ -40,12 +43,14 @@ export function openFolder(wanted: Wanted): { folder: string; state: DevState } 
   // Redis writes files that every user of the machine may read. So only the owner may enter a new folder.
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   mkdirSync(join(folder, "logs"), { recursive: true });
-  return { folder, state: { format: 1, ...size, formed: before?.formed ?? false, pid: process.pid } };
+  const added = before?.added === undefined ? {} : { added: before.added };
+  return { folder, state: { format: 1, ...size, formed: before?.formed ?? false, pid: process.pid, ...added } };
 }
 
 /** The size of the cluster that would be started in this folder. @throws UsageError, CommandError */
-export function sizeOfFolder(wanted: Wanted): Size {
-  return sizeOf(wanted, wanted.data === undefined ? null : readState(resolve(wanted.data)));
+export function sizeOfFolder(wanted: Wanted): Size & Required<Pick<DevState, "added">> {
+  const before = wanted.data === undefined ? null : readState(resolve(wanted.data));
+  return { ...sizeOf(wanted, before), added: before?.added ?? [] };
 }
 
 export function writeState(folder: string, state: DevState): void {

@@ -1,8 +1,9 @@
 /** Runs one process of the cluster: starts it, restarts it when it dies, and stops it. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, fstatSync, mkdirSync, openSync, readSync } from "node:fs";
+import { closeSync, fstatSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { tailOf } from "./logs.ts";
 import type { Watchdog } from "./watchdog.ts";
 
 export type ProcessSpec = {
@@ -38,7 +39,6 @@ export type Supervised = {
 };
 
 const restartAfterMs = 1_000;
-const tailBytes = 3_000;
 
 export function supervise(spec: ProcessSpec, watching: Watching): Supervised {
   let child: ChildProcess | null = null;
@@ -48,6 +48,8 @@ export function supervise(spec: ProcessSpec, watching: Watching): Supervised {
 
   function start(): number | null {
     wanted = true;
+    // A pending restart would start a second copy.
+    if (timer !== null) clearTimeout(timer);
     mkdirSync(dirname(spec.logFile), { recursive: true });
     const log = openSync(spec.logFile, "a+");
     const logFrom = fstatSync(log).size;
@@ -104,12 +106,4 @@ export function supervise(spec: ProcessSpec, watching: Watching): Supervised {
     kill: () => end("SIGKILL"),
     start: () => void (child === null && start()),
   };
-}
-
-function tailOf(file: number, from: number): string {
-  const { size } = fstatSync(file);
-  const begin = Math.max(from, size - tailBytes);
-  const bytes = Buffer.alloc(Math.max(0, size - begin));
-  readSync(file, bytes, 0, bytes.length, begin);
-  return bytes.toString("utf8").trim();
 }

@@ -17,16 +17,35 @@ export function roundTripMs(a: Region, b: Region): number {
   return matrixRoundTripMs(builtIn, a, b);
 }
 
-/** Parses a list with one region for each datacenter, separated by commas. @throws UsageError */
-export function parseRegions(text: string, datacenters: number): Region[] {
-  const names = text
+/**
+ * Parses a list with one region for each datacenter, separated by commas. The list may omit the datacenters that were added later, so that
+ * the command that created a cluster also restarts it.
+ *
+ * @param added the stored regions of those datacenters
+ * @throws UsageError
+ */
+export function parseRegions(text: string, datacenters: number, added: readonly (Region | null)[] = []): Region[] {
+  const named = text
     .split(/[\s,]+/)
     .filter((name) => name !== "")
-    .map((name) => name.toUpperCase());
-  const strange = names.find((name) => !Object.hasOwn(regions, name));
-  if (strange !== undefined) throw new UsageError(`there is no region ${strange}; there are ${Object.keys(regions).join(", ")}`);
-  if (names.length !== datacenters) throw new UsageError(`--wan names ${names.length} regions for ${datacenters} datacenters`);
-  return names as Region[];
+    .map(parseRegion);
+  const total = datacenters + added.length;
+  if (named.length === datacenters) for (const region of added) named.push(region ?? nextRegion(named));
+  if (named.length !== total) throw new UsageError(`--wan names ${named.length} regions for ${total} datacenters`);
+  return named;
+}
+
+/** @throws UsageError */
+export function parseRegion(text: string): Region {
+  const name = text.toUpperCase();
+  if (!Object.hasOwn(regions, name)) throw new UsageError(`there is no region ${name}; there are ${Object.keys(regions).join(", ")}`);
+  return name as Region;
+}
+
+/** The default region of an added datacenter: the first of those with the fewest datacenters. */
+export function nextRegion(used: readonly Region[]): Region {
+  const count = (region: Region) => used.filter((each) => each === region).length;
+  return (Object.keys(regions) as Region[]).reduce((best, region) => (count(region) < count(best) ? region : best));
 }
 
 /** The delays for the servers of one datacenter: by peer URL, the milliseconds that a message takes to each other datacenter. */
@@ -38,4 +57,12 @@ export function oneWayMs(all: readonly Region[], peerUrls: readonly string[], se
     if (index !== self && own !== undefined && url !== undefined) delays[url] = roundTripMs(own, region) / 2;
   });
   return delays;
+}
+
+/**
+ * The delays for the last datacenter, if it is added while the others run. Servers read their delays only at startup, so the others do not
+ * delay messages to it. It delays its own requests and responses by the full round trip instead, which gives the same round-trip times.
+ */
+export function delaysOfAdded(all: readonly Region[], peerUrls: readonly string[]): Record<string, number> {
+  return Object.fromEntries(Object.entries(oneWayMs(all, peerUrls, all.length - 1)).map(([url, ms]) => [url, 2 * ms]));
 }

@@ -2,15 +2,16 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 export type Watchdog = {
-  add(pid: number): void;
-  remove(pid: number): void;
+  /** Adds the id of a process to kill, or the absolute path of a folder to delete. */
+  add(target: number | string): void;
+  remove(target: number | string): void;
   /** Ends the watchdog. All processes must have ended before. */
   end(): void;
 };
 
-/** Starts a separate process that ends the cluster's processes when this process ends, even by `kill -9`. */
+/** Starts a separate process that kills the cluster's processes and deletes its temporary folders when this process ends, even by `kill -9`. */
 export function createWatchdog(): Watchdog {
-  const watched = new Set<number>();
+  const watched = new Set<number | string>();
   let ended = false;
   let watcher = start();
 
@@ -25,19 +26,19 @@ export function createWatchdog(): Watchdog {
       if (ended) return;
       watcher = start();
     });
-    for (const pid of watched) child.stdin?.write(`+${pid}\n`);
+    for (const target of watched) child.stdin?.write(`+${JSON.stringify(target)}\n`);
     child.unref();
     return child;
   }
   const tell = (text: string) => void watcher.stdin?.write(`${text}\n`);
   return {
-    add(pid) {
-      watched.add(pid);
-      tell(`+${pid}`);
+    add(target) {
+      watched.add(target);
+      tell(`+${JSON.stringify(target)}`);
     },
-    remove(pid) {
-      watched.delete(pid);
-      tell(`-${pid}`);
+    remove(target) {
+      watched.delete(target);
+      tell(`-${JSON.stringify(target)}`);
     },
     end() {
       ended = true;

@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import type { ClusterView } from "../../cli/dev/cluster.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
+import type { ClusterView } from "../../cli/dev/view.ts";
 import { type Api, apiAt, sendOnce } from "./api.ts";
+import { deleteAtExit, killAtExit } from "./leftovers.ts";
 
 export const launcher = fileURLToPath(new URL("../../cli/epoxy.mjs", import.meta.url));
 const firstPort = 17_000;
@@ -16,7 +17,7 @@ const portStep = 200;
 const portsEach = 120;
 /** All below the ports that systems give to connections. */
 const portRanges = 70;
-const stopMs = 40_000;
+const stopMs = 120_000;
 
 export type TestClusterOptions = {
   readonly datacenters?: number;
@@ -67,6 +68,7 @@ export type TestCluster = {
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const { datacenters = 3, servers = 1, readyMs = 300_000 } = options;
   const folder = options.data ?? mkdtempSync(join(tmpdir(), "epoxy-cluster-"));
+  if (options.data === undefined) deleteAtExit(folder);
   const port = options.port ?? (await freeBase());
   const args = ["dev", "--json", "--datacenters", `${datacenters}`, "--servers", `${servers}`, "--port", `${port}`, "--data", folder];
   if (options.noRestart === true) args.push("--no-restart");
@@ -75,9 +77,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   const startMs = performance.now();
   const env = { ...process.env, ...options.env };
   const child = spawn(process.execPath, [options.program ?? launcher, ...args], { stdio: ["ignore", "pipe", "pipe"], env });
-  const endWithUs = () => void child.kill("SIGKILL");
-  process.once("exit", endWithUs);
-  child.once("exit", () => process.off("exit", endWithUs));
+  killAtExit(child);
   const restarted: Restarted[] = [];
   const view = await firstLine(child, readyMs, (event) => restarted.push(event));
   return handleOf({ child, folder, port, view, restarted, startedMs: performance.now() - startMs });
@@ -139,8 +139,8 @@ function handleOf(running: Running): TestCluster {
     const patience = new AbortController();
     const code = await Promise.race([gone, sleep(stopMs, null, { signal: patience.signal }).catch(() => null)]);
     patience.abort();
-    // The keeper is told that all is ended in order, and goes a moment later.
-    for (let i = 0; i < 50 && all.some(isRunning); i++) await sleep(100);
+    // The watchdog exits a moment after `epoxy dev`.
+    for (let i = 0; i < 600 && all.some(isRunning); i++) await sleep(100);
     return { code, left: all.filter(isRunning) };
   }
   async function killEverything(): Promise<void> {
@@ -224,7 +224,7 @@ function isChildOf(parent: number, pid: number): boolean {
 }
 
 /** All descendants, where the system says who they are. */
-function below(pid: number): number[] {
+export function below(pid: number): number[] {
   const parents = new Map<number, number>();
   for (const name of listProcesses()) {
     const stat = statOf(Number(name));

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { chmodSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { type DatacenterPlace, layoutOf, peerUrl, portsOf } from "../../../cli/dev/layout.ts";
-import { createProgress } from "../../../cli/dev/progress.ts";
+import { createProgress, createProgressLine } from "../../../cli/dev/progress.ts";
 import { openFolder, sizeOf, writeState } from "../../../cli/dev/state.ts";
-import { oneWayMs, parseRegions, type Region, regions, roundTripMs } from "../../../cli/dev/wan.ts";
+import { delaysOfAdded, nextRegion, oneWayMs, parseRegions, type Region, regions, roundTripMs } from "../../../cli/dev/wan.ts";
 import { UsageError } from "../../../cli/exit.ts";
 
 describe("ports", () => {
@@ -43,6 +43,18 @@ describe("ports", () => {
     );
   });
 
+  test("of added voters follow those of the learners", () => {
+    const { datacenters } = layoutOf({ datacenters: 1, learners: 1, servers: 1, port: 7_100 }, "folder", false, 1);
+    assert.deepEqual(
+      datacenters.map(({ name, voter, redisPort }) => [name, voter, redisPort]),
+      [
+        ["dc-1", true, 7_112],
+        ["dc-2", false, 7_122],
+        ["dc-3", true, 7_132],
+      ],
+    );
+  });
+
   test("never meet", () => {
     const layout = layoutOf({ datacenters: 9, learners: 20, servers: 3, port: 7_100 }, "folder");
     assert.equal(portsOf(layout).size, 2 + 29 * 9);
@@ -59,6 +71,17 @@ describe("regions", () => {
   test("half the round trip is waited for at the sender", () => {
     const urls = ["http://a", "http://b", "http://c"];
     assert.deepEqual(oneWayMs(parseRegions("ca,va,EU", 3), urls, 0), { "http://b": 29.95, "http://c": 70.6 });
+  });
+
+  test("an added datacenter applies the full round trip, because the others do not know it", () => {
+    assert.deepEqual(delaysOfAdded(["VA", "EU", "CA"], ["http://a", "http://b", "http://c"]), { "http://a": 59.9, "http://b": 141.2 });
+  });
+
+  test("of added datacenters are the stored ones, the next unused ones, or those in the list", () => {
+    assert.deepEqual(parseRegions("CA,VA", 2, ["JP", null]), ["CA", "VA", "JP", "EU"]);
+    assert.deepEqual(parseRegions("CA,VA,OR", 2, ["JP"]), ["CA", "VA", "OR"]);
+    assert.throws(() => parseRegions("CA", 2, ["JP"]), /1 regions for 3 datacenters/);
+    assert.equal(nextRegion([...names, "CA"]), "VA");
   });
 
   test("must be as many as datacenters, and known", () => {
@@ -80,6 +103,16 @@ describe("the folder of a cluster", () => {
     assert.throws(() => openFolder({ data, port: 7_100 }), UsageError);
   });
 
+  test("opens with and without added datacenters", (t) => {
+    const data = mkdtempSync(join(tmpdir(), "epoxy-test-"));
+    t.after(() => rmSync(data, { recursive: true, force: true }));
+    const released = { format: 1, datacenters: 3, learners: 0, servers: 1, port: 7_100, formed: true, pid: process.pid };
+    for (const stored of [released, { ...released, added: [{ region: "JP" }, { region: null }] }]) {
+      writeFileSync(join(data, "dev.json"), JSON.stringify(stored));
+      assert.deepEqual(openFolder({ data, datacenters: 3 }).state, stored);
+    }
+  });
+
   test("is its owner's alone when it is new, and stays as it was otherwise", (t) => {
     const data = mkdtempSync(join(tmpdir(), "epoxy-test-"));
     t.after(() => rmSync(data, { recursive: true, force: true }));
@@ -96,7 +129,7 @@ describe("the folder of a cluster", () => {
   });
 });
 
-test("without a terminal each step is one plain line, said once", () => {
+test("with --verbose and without a terminal each step is one plain line, said once", () => {
   let text = "";
   const progress = createProgress({ write: (more) => (text += more) }, () => 0);
   progress.say(1, "up");
@@ -104,4 +137,22 @@ test("without a terminal each step is one plain line, said once", () => {
   progress.say(0, "ready");
   progress.done();
   assert.equal(text, "  0.0 s  dc-1: up\n  0.0 s  temporal: ready\n");
+});
+
+test("the progress is one line: rewritten on a terminal, printed once otherwise", () => {
+  const shown = (isTTY: boolean) => {
+    let text = "";
+    const progress = createProgressLine({ write: (more) => (text += more), isTTY }, "Starting", () => 0);
+    for (const [number, step] of [
+      [1, "up"],
+      [2, "learning"],
+      [1, "up"],
+    ] as const)
+      progress.say(number, step);
+    progress.done("Started");
+    return text;
+  };
+  assert.equal(shown(false), "Starting...\n");
+  const frames = shown(true).split("\r\x1b[2K0 s  ");
+  assert.deepEqual(frames, ["", "Starting", "Starting (dc-1: up)", "Starting (dc-2: learning)", "Started\n"]);
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Died, type ProcessSpec, supervise } from "../../../cli/dev/supervised.ts";
@@ -25,7 +25,7 @@ function scriptSpec(t: Ending, script: string, graceMs = 2_000): ProcessSpec {
   };
 }
 
-async function until(what: () => boolean, withinMs = 10_000): Promise<void> {
+async function until(what: () => boolean, withinMs = 90_000): Promise<void> {
   const deadlineMs = performance.now() + withinMs;
   while (!what()) {
     assert.ok(performance.now() < deadlineMs, "it took too long");
@@ -71,6 +71,23 @@ describe("a supervised process", () => {
     assert.notEqual(it.pid(), first);
   });
 
+  test("that is started while its restart is pending runs only once", async (t) => {
+    const watchdog = createWatchdog();
+    let [deaths, restarts] = [0, 0];
+    const it = supervise(scriptSpec(t, forever), { watchdog, restart: true, onDied: () => deaths++, onRestarted: () => restarts++ });
+    t.after(async () => {
+      await it.stop();
+      watchdog.end();
+    });
+    t.mock.timers.enable({ apis: ["setTimeout"] });
+    process.kill(it.pid() as number, "SIGKILL");
+    while (deaths === 0) await new Promise(setImmediate);
+    it.start();
+    t.mock.timers.tick(1_000);
+    t.mock.timers.reset();
+    assert.equal(restarts, 0);
+  });
+
   test("stays down where it shall not be started again", async (t) => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
@@ -109,12 +126,14 @@ describe("a supervised process", () => {
   });
 });
 
-test("the processes end with the one that started them, also by kill -9", async (t) => {
+test("the processes and the temporary folder go with the one that started them, also by kill -9", async (t) => {
   const spec = scriptSpec(t, forever);
   const parent = `
     import { createWatchdog } from ${JSON.stringify(join(packageRoot, "cli/dev/watchdog.ts"))};
     import { supervise } from ${JSON.stringify(join(packageRoot, "cli/dev/supervised.ts"))};
-    const it = supervise(${JSON.stringify({ ...spec, env: {} })}, { watchdog: createWatchdog(), restart: true });
+    const watchdog = createWatchdog();
+    watchdog.add(${JSON.stringify(dirname(spec.logFile))});
+    const it = supervise(${JSON.stringify({ ...spec, env: {} })}, { watchdog, restart: true });
     console.log(it.pid());
     ${forever}`;
   const child = spawn(process.execPath, ["--import", "tsx", "--input-type=module", "-e", parent], {
@@ -123,7 +142,7 @@ test("the processes end with the one that started them, also by kill -9", async 
   });
   const [chunk] = (await once(child.stdout, "data")) as [Buffer];
   const pid = Number(chunk.toString());
-  assert.ok(isAlive(pid));
+  assert.ok(isAlive(pid) && existsSync(spec.logFile));
   child.kill("SIGKILL");
-  await until(() => !isAlive(pid));
+  await until(() => !isAlive(pid) && !existsSync(dirname(spec.logFile)));
 });

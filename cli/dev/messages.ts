@@ -1,0 +1,67 @@
+/** What `epoxy dev`, its subcommands and the demo print for people. */
+import { table } from "../output.ts";
+import { directCommand, type Invocation, shellWord } from "./invocation.ts";
+import { defaultPort } from "./layout.ts";
+import type { Operation, Outcome, Voters } from "./operation-types.ts";
+import type { ClusterView } from "./view.ts";
+
+export type Running = {
+  readonly view: ClusterView;
+  readonly port: number;
+  readonly folder: string;
+  readonly isTemporary: boolean;
+  readonly regions: readonly string[] | null;
+};
+
+/** The console's URL, two commands to try, and the datacenters. */
+export function banner({ view, port, folder, isTemporary, regions }: Running, { epoxy }: Invocation): string {
+  const members = view.datacenters.filter(({ status }) => status === "active");
+  const [first = view.datacenters[0], last = first] = [members[0], members.at(-1)];
+  const trust = view.ca === undefined ? "" : `NODE_EXTRA_CA_CERTS=${shellWord(view.ca)} `;
+  const rows = view.datacenters.map(({ id, name, status, api, redis }, index) => [
+    id,
+    name,
+    ...(regions === null ? [] : [regions[index] ?? ""]),
+    status,
+    api,
+    redis,
+  ]);
+  const isSlow = epoxy === "npx epoxy";
+  return [
+    `Console: ${view.console}`,
+    "",
+    `Try in another terminal${isSlow ? ", in this directory" : ""}:`,
+    `  ${trust}${epoxy} --api ${first?.api} put greeting hello`,
+    `  ${trust}${epoxy} --api ${last?.api} get greeting`,
+    ...(isSlow ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`] : []),
+    "",
+    // Aligned and with headings in a pipe too. Programs use --json.
+    table(["id", "name", ...(regions === null ? [] : ["region"]), "status", "api", "redis"], rows, true),
+    "",
+    `Temporal UI:    ${view.temporal.ui}`,
+    `Data and logs:  ${folder}${isTemporary ? " (deleted on exit)" : ""}`,
+    `Test a failure: ${controlCommand(epoxy, `stop ${last?.name}`, port)}`,
+    "Press Ctrl-C to stop the cluster.",
+  ].join("\n");
+}
+
+/** A subcommand of `epoxy dev` for the cluster on this port. */
+export function controlCommand(epoxy: string, words: string, port: number): string {
+  return `${epoxy} dev ${words}${port === defaultPort ? "" : ` --port ${port}`}`;
+}
+
+/** What an operation did, and what that means for writes. */
+export function outcomeText(kind: Operation["kind"], { datacenter, voters }: Outcome): string {
+  const { name, api, region } = datacenter;
+  const what = {
+    add: `Added ${name}${region === undefined ? "" : ` in ${region}`} as a voter, at ${api}.`,
+    stop: `Stopped ${name}. Its data is kept.`,
+    start: `Started ${name}, at ${api}.`,
+  };
+  return `${what[kind]} ${voters.running} of ${voters.total} ${voters.total === 1 ? "voter is" : "voters are"} running${consequence(voters)}.`;
+}
+
+function consequence({ running, quorum }: Voters): string {
+  if (running < quorum) return `: there is no quorum, so writes fail until ${quorum} ${quorum === 1 ? "is" : "are"} running`;
+  return running === quorum ? ": one more failure stops writes" : "";
+}

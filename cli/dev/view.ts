@@ -1,0 +1,49 @@
+/** Describes a running local cluster, as `epoxy dev --json` prints it. Scripts rely on these fields. */
+import { RequestError } from "../../client/errors.ts";
+import { caFile } from "./certificates.ts";
+import type { Datacenter } from "./datacenter.ts";
+import { clientOf } from "./join.ts";
+import { apiUrl, type DatacenterPlace, host, type Layout, peerUrl, redisUrl } from "./layout.ts";
+import { namespace } from "./processes.ts";
+
+export type DatacenterView = {
+  readonly id: number;
+  readonly name: string;
+  readonly status: string;
+  readonly api: string;
+  readonly peer: string;
+  readonly redis: string;
+  readonly pids: { readonly server: readonly number[]; readonly worker: readonly number[]; readonly redis: number | null };
+};
+export type ClusterView = {
+  readonly datacenters: readonly DatacenterView[];
+  readonly temporal: { readonly address: string; readonly ui: string; readonly namespace: string; readonly pid: number | null };
+  readonly console: string;
+  /** With --tls: the file with the CA certificate that clients must trust. */
+  readonly ca?: string;
+};
+
+export async function describe(layout: Layout, all: readonly Datacenter[], temporalPid: number | null): Promise<ClusterView> {
+  const datacenters = await Promise.all(all.map(describeDatacenter));
+  const temporal = { address: `${host}:${layout.temporalPort}`, ui: `http://${host}:${layout.uiPort}`, namespace, pid: temporalPid };
+  const tlsFolder = all[0]?.place.tlsFolder ?? null;
+  return { datacenters, temporal, console: `${datacenters[0]?.api}/`, ...(tlsFolder === null ? {} : { ca: caFile(tlsFolder) }) };
+}
+
+export async function describeDatacenter({ place, pids, isStopped }: Datacenter): Promise<DatacenterView> {
+  const { id, status } = isStopped() ? { id: place.number, status: "stopped" } : await identityOf(place);
+  return { id, name: place.name, status, api: apiUrl(place), peer: peerUrl(place), redis: redisUrl(place), pids: pids() };
+}
+
+async function identityOf(place: DatacenterPlace): Promise<{ id: number; status: string }> {
+  const client = clientOf(place, [...place.servers.keys()], { timeoutMs: 30_000, triesMax: 3 });
+  try {
+    const { replica } = await client.cluster();
+    return { id: replica.id ?? place.number, status: replica.status };
+  } catch (error) {
+    if (!(error instanceof RequestError)) throw error;
+    return { id: place.number, status: "unreachable" };
+  } finally {
+    await client.close();
+  }
+}
