@@ -8,10 +8,12 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { writeRedisFiles } from "../../cli/dev/redis-files.ts";
 import { findRedis } from "../../scripts/tools.mjs";
+import { deleteAtExit, killAtExit } from "./leftovers.ts";
 import { freePort } from "./ports.ts";
 
 const startTries = 3;
-const readyMs = 10_000;
+/** Guards against a hang only. */
+const readyMs = 120_000;
 
 /** A process that rewrites the log goes on for a moment after its Redis. */
 const leftovers = { recursive: true, force: true, maxRetries: 20, retryDelay: 50 };
@@ -50,6 +52,7 @@ export function startShippedRedis(args: readonly string[] = []): Promise<TestRed
 /** Starts redis-server on a free port of the loopback. @throws Error where it is not installed or does not come up */
 export async function startRedis({ args: more = [], configuration }: StartRedisOptions = {}): Promise<TestRedis> {
   const folder = await mkdtemp(join(tmpdir(), "epoxy-redis-"));
+  deleteAtExit(folder);
   const args = configuration === undefined ? [...durable(folder), ...more] : [configuration(folder), ...more];
   let lastError: unknown = null;
   for (let i = 0; i < startTries; i++) {
@@ -103,10 +106,7 @@ async function launch({ port, args }: Omit<Running, "process">): Promise<ChildPr
   };
   child.stdout.on("data", collect);
   child.stderr.on("data", collect);
-  // A test process that ends early takes its Redis with it.
-  const endWithUs = () => void child.kill("SIGKILL");
-  process.once("exit", endWithUs);
-  child.once("exit", () => process.off("exit", endWithUs));
+  killAtExit(child);
   const deadlineMs = performance.now() + readyMs;
   while (!(await answersPing(port))) {
     if (child.exitCode !== null || performance.now() > deadlineMs) {
