@@ -1,7 +1,7 @@
 /** Registers `epoxy dev`, its subcommands, and the demo. */
 import type { Command } from "commander";
-import { nearestName } from "../../input/nearest-name.ts";
 import type { Operation } from "../dev/operation-types.ts";
+import { refuseUnknownCommand } from "../unknown-command.ts";
 
 export function registerDevCommands(program: Command): void {
   const dev = program
@@ -32,7 +32,7 @@ export function registerDevCommands(program: Command): void {
     )
     .action(async (_options, command: Command) => {
       // A mistyped subcommand arrives as an argument.
-      if (command.args[0] !== undefined) rejectSubcommand(command, command.args[0]);
+      if (command.args[0] !== undefined) refuseUnknownCommand(command, command.args[0]);
       await (await import("./dev.ts")).dev(command.opts());
     });
   registerOperations(dev);
@@ -72,10 +72,4 @@ async function control(operation: Operation, dev: Command, command: Command): Pr
   );
   if (misplaced !== undefined) command.error(`error: ${misplaced.long} only applies when a cluster starts; --port selects a running one`);
   await (await import("./dev-control.ts")).control(operation, { ...command.optsWithGlobals(), ...command.opts() });
-}
-
-function rejectSubcommand(dev: Command, given: string): never {
-  const names = dev.commands.map((each) => each.name());
-  const near = nearestName(given, names);
-  return dev.error(`error: unknown command '${given}'\n(${near === null ? `There are ${names.join(", ")}.` : `Did you mean ${near}?`})`);
 }

@@ -8,6 +8,7 @@ import { type Operation, type OperationCode, OperationError, type Outcome } from
 import { portIsTaken } from "../dev/processes.ts";
 import { createProgressLine, type Progress } from "../dev/progress.ts";
 import { CommandError, type ExitCode, exit } from "../exit.ts";
+import { io } from "../io.ts";
 import { json, line } from "../output.ts";
 
 const exitCodes: Partial<Record<OperationCode, ExitCode>> = {
@@ -39,7 +40,7 @@ async function perform(operation: Operation, port: number, showsProgress: boolea
   let progress = null as Progress | null;
   const say = (number: number, text: string) => {
     if (!showsProgress) return;
-    progress ??= createProgressLine(process.stderr, `${operation.kind === "add" ? "Adding" : "Starting"} dc-${number}`);
+    progress ??= createProgressLine(io().stderr, `${operation.kind === "add" ? "Adding" : "Starting"} dc-${number}`);
     progress.say(number, text);
   };
   const outcome = await sendOperation(port, operation, say).finally(() => progress?.done());

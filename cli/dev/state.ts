@@ -106,6 +106,8 @@ function isEpoxyDev(pid: number): boolean {
   }
   try {
     const words = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+    // `npm start` and `npm run dev` run it inside their own script.
+    if (words.some((word) => word.endsWith("scripts/start.mjs"))) return true;
     return words.some((word) => word.includes("epoxy")) && words.some((word) => word === "dev" || word === "demo");
   } catch {
     return process.platform !== "linux";
