@@ -116,7 +116,7 @@ export async function startCluster(options: ClusterOptions, events: ClusterEvent
     return handleOf(run, await start(run));
   } catch (error) {
     await stop(run);
-    throw error;
+    throw options.signal?.aborted === true ? new CommandError("stopped before the cluster was up") : error;
   }
 }
 
@@ -127,7 +127,7 @@ async function start(run: Run): Promise<Supervised> {
   // The ports of an existing cluster are part of its members' addresses.
   const otherPorts = run.state.formed ? "" : `, or choose other ports: ${invocation.withOptions("--port N")}`;
   await claimPorts(portsOf(layout), otherPorts);
-  if (options.signal?.aborted === true) throw new CommandError("stopped before the cluster was up");
+  options.signal?.throwIfAborted();
   // Written only now: if a port was in use, there is no cluster that a later start could continue.
   writeState(layout.folder, run.state);
   const tlsFolder = layout.datacenters[0]?.tlsFolder ?? null;
