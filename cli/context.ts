@@ -56,7 +56,7 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     const common = clientOptions(shared);
     const clients: Client[] = [];
     const make = (options: ClientOptions): Client => {
-      const made = createClient(options);
+      const made = (io().createClient ?? createClient)(options);
       clients.push(made);
       return made;
     };

@@ -1,6 +1,7 @@
 /** The standard streams, environment and exit code of a command. They are the process's own, unless the caller supplies others. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Readable, Writable } from "node:stream";
+import type { Client, ClientOptions } from "../client/client.ts";
 
 export type Output = Writable & { readonly isTTY?: boolean; readonly columns?: number };
 export type Io = {
@@ -8,6 +9,8 @@ export type Io = {
   readonly stdout: Output;
   readonly stderr: Output;
   readonly env: NodeJS.ProcessEnv;
+  /** Replaces the library's `createClient`, for example to run the timeouts on another clock. */
+  readonly createClient?: (options: ClientOptions) => Client;
   exitCode?: number | string | null | undefined;
 };
 

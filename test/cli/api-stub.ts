@@ -49,13 +49,14 @@ type RunOptions = { readonly input?: string; readonly env?: Record<string, strin
 
 const environmentOf = ({ env }: RunOptions) => ({ ...process.env, EPOXY_API: "", EPOXY_TOKEN: "", ...env });
 
-/** Runs a command line in this process, with streams and an environment of its own. */
+/** Runs a command line in this process, with streams and an environment of its own, and its timeouts on the steady clock. */
 export async function runCli(args: readonly string[], options: RunOptions & { readonly isTerminal?: boolean } = {}): Promise<Ran> {
   // Loaded here, because the client's tests use only the stub.
-  const { run } = await import("../../cli/run.ts");
+  const [{ run }, { steadyClient }] = await Promise.all([import("../../cli/run.ts"), import("../support/clients.ts")]);
   const [out, err] = [Object.assign(new PassThrough(), { isTTY: options.isTerminal === true }), new PassThrough()];
   const printed = Promise.all([readText(out), readText(err)]);
-  const given: Io = { stdin: Readable.from([Buffer.from(options.input ?? "")]), stdout: out, stderr: err, env: environmentOf(options) };
+  const stdin = Readable.from([Buffer.from(options.input ?? "")]);
+  const given: Io = { stdin, stdout: out, stderr: err, env: environmentOf(options), createClient: steadyClient };
   await withIo(given, () => run(args));
   out.end();
   err.end();

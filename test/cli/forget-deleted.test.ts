@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Key } from "../../protocol/types.ts";
 import { withLimits } from "../support/limits.ts";
-import { set, until } from "../support/memory-cluster.ts";
+import { set } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
 test("a cluster forgets deleted keys only after somebody has said yes to what programs notice", async (t) => {

@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instanceName } from "../../protocol/ids.ts";
-import { eventually, patienceMs } from "../support/api.ts";
 import { set } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
 type Overview = { readonly datacenters: readonly { readonly own: { readonly id: number } | null; readonly error: string | null }[] };
@@ -115,7 +115,7 @@ test("status --check follows real replicas as they fail one after the other", as
   const fail = async (site: 2 | 3, summary: string) => {
     cluster.isolate(site);
     Object.assign(places[site - 1] as object, { apiUrl: gone, peerUrl: gone });
-    await eventually(summary, patienceMs, async () => (await check()).stdout === `${summary}\n`);
+    await until(summary, async () => (await check()).stdout === `${summary}\n`, 120_000);
     return (await check()).code;
   };
   assert.equal(await fail(3, "dc-3 is down; one more failure stops writes"), 3);

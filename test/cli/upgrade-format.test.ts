@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { knowFormats } from "../support/formats.ts";
 import { withLimits } from "../support/limits.ts";
-import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/steady-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 const env = { EPOXY_TOKEN: adminToken };
