@@ -13,7 +13,9 @@ import { runCli, startStub } from "./api-stub.ts";
 /** Those that do something, with the words that call them. */
 function leaves(command: Command, words: readonly string[]): { words: readonly string[]; command: Command }[] {
   const own = command.commands.flatMap((each) => leaves(each, [...words, each.name()]));
-  return own.length > 0 ? own : [{ words, command }];
+  // These have subcommands, and also run without one.
+  const runsItself = ["dev", "lab"].includes(command.name());
+  return own.length === 0 || runsItself ? [{ words, command }, ...own] : own;
 }
 
 function helpOf(command: Command): string {
