@@ -1,9 +1,11 @@
 // Installs programs from conda-forge, with a package manager that the user already has.
-import { rmSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { onPath } from "../tools.mjs";
 import { newFolder, publishLink, withScratchFolder } from "./cache.mjs";
 import { run } from "./run.mjs";
+
+/** @typedef {{ manager: string, folder: string, scratch: string, packages: readonly string[] }} Installation */
 
 /** The fastest first. */
 export const condaManagers = ["micromamba", "mamba", "conda", "pixi"];
@@ -23,27 +25,47 @@ export function findCondaManager() {
  */
 export async function installFromConda(job, manager, programs) {
   const folder = newFolder("conda");
-  const prefix = join(folder, "envs", "epoxy");
   const packages = programs.map(({ conda }) => conda);
-  const paths = programs.flatMap(({ files }) => files.map((file) => join(prefix, "bin", file)));
+  const paths = programs.flatMap(({ files }) => files.map((file) => join(prefixIn(folder), "bin", file)));
   try {
-    await withScratchFolder((scratch) =>
-      manager === "pixi"
-        ? run(job, [manager, "global", "install", "--channel", "conda-forge", "--environment", "epoxy", ...packages], {
-            PIXI_HOME: folder,
-            PIXI_CACHE_DIR: scratch,
-          })
-        : run(job, [manager, "create", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "-c", "conda-forge", ...packages], {
-            CONDA_PKGS_DIRS: join(scratch, "pkgs"),
-            CONDA_REGISTER_ENVS: "false",
-            MAMBA_REGISTER_ENVS: "false",
-            MAMBA_ROOT_PREFIX: scratch,
-          }),
-    );
+    await withScratchFolder((scratch) => (manager === "pixi" ? withPixi : withConda)(job, { manager, folder, scratch, packages }));
     for (const path of paths) await run(job, [path, "--version"]);
   } catch (error) {
     rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
     throw error;
   }
   for (const path of paths) publishLink(path);
+}
+
+/**
+ * Where pixi puts a global environment, and so where the others put theirs.
+ *
+ * @param {string} folder
+ */
+function prefixIn(folder) {
+  return join(folder, "envs", "epoxy");
+}
+
+/**
+ * @param {import("./run.mjs").Job} job
+ * @param {Installation} installation
+ */
+function withPixi(job, { folder, scratch, packages }) {
+  const env = { PIXI_HOME: folder, PIXI_CACHE_DIR: scratch };
+  return run(job, ["pixi", "global", "install", "--channel", "conda-forge", "--environment", "epoxy", ...packages], env);
+}
+
+/**
+ * Installs into an empty environment, which is any folder with conda-meta/history. With `create`, mamba would add the environment
+ * to the user's list in ~/.conda, and it has no setting against that.
+ *
+ * @param {import("./run.mjs").Job} job
+ * @param {Installation} installation
+ */
+function withConda(job, { manager, folder, scratch, packages }) {
+  const prefix = prefixIn(folder);
+  mkdirSync(join(prefix, "conda-meta"), { recursive: true });
+  writeFileSync(join(prefix, "conda-meta", "history"), "");
+  const env = { CONDA_PKGS_DIRS: join(scratch, "pkgs"), CONDA_REGISTER_ENVS: "false", MAMBA_ROOT_PREFIX: scratch };
+  return run(job, [manager, "install", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "-c", "conda-forge", ...packages], env);
 }

@@ -56,7 +56,7 @@ function newMachine(t) {
   return { folder, bin, home, made, cached: (name) => join(cache, "epoxy", "bin", name), add, calls, install };
 }
 
-const condaCreate = (made) => `while [ "$1" != --prefix ]; do shift; done; mkdir -p "$2"; cp -r "${made}" "$2/bin"`;
+const condaInstall = (made) => `while [ "$1" != --prefix ]; do shift; done; mkdir -p "$2"; cp -r "${made}" "$2/bin"`;
 const pathsOf = (searches) => searches.map(({ path }) => path);
 
 /** Serves the programs as one archive, with the publisher's checksum beside it. */
@@ -136,7 +136,7 @@ for (const manager of ["micromamba", "mamba", "conda", "pixi"]) {
   test(`${manager} installs both programs in one call, and they replace those on PATH that are too old`, async (t) => {
     const machine = newMachine(t);
     const pixi = `mkdir -p "$PIXI_HOME/envs/epoxy"; cp -r "${machine.made}" "$PIXI_HOME/envs/epoxy/bin"`;
-    machine.add(manager, manager === "pixi" ? pixi : condaCreate(machine.made));
+    machine.add(manager, manager === "pixi" ? pixi : condaInstall(machine.made));
     machine.add("apt-get", "exit 1");
     writeProgram(join(machine.bin, "redis-server"), "echo 'Redis server v=6.0.16'");
     writeProgram(join(machine.bin, "temporal"), "echo 'temporal version 0.13.0 (server 1.24.1)'");
@@ -160,7 +160,7 @@ test("the system's package manager and Go come last, and are announced first", {
     machine.calls().map((line) => line.split(" ", 2).join(" ")),
     [
       "Setting up",
-      ...Array(3).fill("micromamba create"),
+      ...Array(3).fill("micromamba install"),
       ...["Installing system-wide:", "apt-get update", "apt-get install"],
       ...["go version", "Building the", "go install"],
     ],
@@ -170,7 +170,7 @@ test("the system's package manager and Go come last, and are announced first", {
 
 test("a Temporal CLI that TEMPORAL_CLI names is not replaced", async (t) => {
   const machine = newMachine(t);
-  machine.add("micromamba", condaCreate(machine.made));
+  machine.add("micromamba", condaInstall(machine.made));
   process.env.TEMPORAL_CLI = "/no/temporal";
   const [, search] = await machine.install();
   assert.match([...search.failures].join(), /^TEMPORAL_CLI names \/no\/temporal/);
