@@ -221,7 +221,8 @@ function seenByCondition(expect: Condition, result: Result | null): Pick<Sight, 
   // Then versions are part of the state, and no value matters to it.
   if ("version" in expect) return null;
   const [only] = expect.values;
-  if (result === null) return { fits: (value) => expect.values.has(value) };
-  if (result.ok === false) return { fits: (value) => !expect.values.has(value) };
-  return expect.values.size === 1 && only !== undefined ? exactly(only) : { fits: (value) => expect.values.has(value) };
+  const meets = (value: Value): boolean => expect.values.has(value) === expect.isMet;
+  if (result === null) return { fits: meets };
+  if (result.ok === false) return { fits: (value) => !meets(value) };
+  return expect.isMet && expect.values.size === 1 && only !== undefined ? exactly(only) : { fits: meets };
 }

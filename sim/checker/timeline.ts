@@ -83,7 +83,7 @@ function describe(command: Simple | Txn): unknown {
 }
 
 function conditionText(expect: Extract<Simple, { kind: "checkAndSet" }>["expect"]): unknown {
-  return "version" in expect ? expect.version : [...expect.values];
+  return "version" in expect ? expect.version : [expect.isMet, ...expect.values];
 }
 
 function nearTo({ op, pending }: Timeline["returns"][number], classes: readonly OpenClass[]): ReturnType<Timeline["near"]> {

@@ -144,7 +144,8 @@ function randomExpectation(dice: Dice, { onVersion }: Shape, state: StoreState, 
   const current: Value = now?.value == null ? null : new TextDecoder().decode(now.value);
   const guesses: Value[] = [null, "a", "b", "1"];
   const values = dice.chance(0.5) ? [current] : [dice.pick(guesses)];
-  return { expectOneOf: dice.chance(0.3) ? [...values, dice.pick(guesses)] : values };
+  const listed = dice.chance(0.3) ? [...values, dice.pick(guesses)] : values;
+  return dice.chance(0.3) ? { expectNoneOf: listed } : { expectOneOf: listed };
 }
 
 function thin(dice: Dice, op: string, result: Result, silent: number): Result {
