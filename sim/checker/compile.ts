@@ -83,13 +83,16 @@ export function forgetOutcome(op: Op): Op {
   return { ...op, parts: op.parts.map(({ command }) => ({ command, result: null })), optional: true, ret: Infinity };
 }
 
-/** Everything that it can have done and more: at any time, on no condition, and where `repeatable` any number of times. */
-export function weaken(op: Op, repeatable: boolean): Op {
+/**
+ * Everything that it can have done and more: at any time, on no condition, and where `repeatable` any number of times. Each part becomes an
+ * operation of its own, because one part may have failed while the others took effect.
+ */
+export function weaken(op: Op, repeatable: boolean): Op[] {
   const parts = op.parts.map(({ command }) => {
     if (command.kind !== "txn") return { command: unconditional(command), result: null };
     return { command: { ...command, checks: [], commands: command.commands.map(unconditional) }, result: null };
   });
-  return { ...op, parts, optional: true, repeatable, call: -Infinity, ret: Infinity };
+  return parts.map((part) => ({ ...op, parts: [part], optional: true, repeatable, call: -Infinity, ret: Infinity }));
 }
 
 function unconditional(command: Simple): Simple {

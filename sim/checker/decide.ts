@@ -36,7 +36,7 @@ export function shrink(subject: Subject, at: Op): { readonly core: readonly Op[]
     !op.parts.some(({ command }) => (command.kind === "txn" ? command.commands : [command]).some(({ kind }) => kind === "add"));
   const problemAround = (core: readonly Op[]) => {
     const kept = new Set(core);
-    const ops = known.flatMap((op) => (kept.has(op) ? [op] : op.readOnly ? [] : [weaken(op, repeatable(op))]));
+    const ops = known.flatMap((op) => (kept.has(op) ? [op] : op.readOnly ? [] : weaken(op, repeatable(op))));
     return problemOf(subject, ops);
   };
   const contradicts = (core: readonly Op[]) => {
@@ -56,7 +56,7 @@ export function shrink(subject: Subject, at: Op): { readonly core: readonly Op[]
       .ops.filter(({ position }) => !inCore.has(position))
       .map((op) => [effectOf(op), op]),
   );
-  return { core, around: [...kinds.values()] };
+  return { core, around: [...new Map([...kinds.values()].map((op) => [op.position, op])).values()] };
 }
 
 function problemOf(subject: Subject, ops: readonly Op[]): Problem {
