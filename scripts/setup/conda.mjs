@@ -67,5 +67,9 @@ function withConda(job, { manager, folder, scratch, packages }) {
   mkdirSync(join(prefix, "conda-meta"), { recursive: true });
   writeFileSync(join(prefix, "conda-meta", "history"), "");
   const env = { CONDA_PKGS_DIRS: join(scratch, "pkgs"), CONDA_REGISTER_ENVS: "false", MAMBA_ROOT_PREFIX: scratch };
-  return run(job, [manager, "install", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "-c", "conda-forge", ...packages], env);
+  return run(
+    job,
+    [manager, "install", "--yes", "--quiet", "--prefix", prefix, "--override-channels", "-c", "conda-forge", ...packages],
+    env,
+  );
 }

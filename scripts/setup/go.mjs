@@ -18,7 +18,8 @@ export async function buildWithGo(job, title, goPackage) {
   job.progress.announce(`Building ${title} with Go. This takes 3 to 5 minutes, once.`);
   await withScratchFolder(async (folder) => {
     // Go makes its downloads read-only unless it gets -modcacherw, and the folder could not be removed.
-    await run(job, [go, "install", "-modcacherw", goPackage], { GOBIN: folder, GOPATH: join(folder, "go") });
+    // Without cgo, as in the official binaries, the program also runs for a user id that has no name.
+    await run(job, [go, "install", "-modcacherw", goPackage], { GOBIN: folder, GOPATH: join(folder, "go"), CGO_ENABLED: "0" });
     publish(join(folder, basename(goPackage).replace(/@.*/, "")));
   });
 }
