@@ -58,6 +58,10 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await click("input#update-select");
     await click("[role=option]", name);
     await click("[id^=modal-content-] [role=textbox]");
+    // Newer versions of the UI keep the text of the previous update.
+    await ui.page.keyboard.down("Control");
+    await ui.page.keyboard.press("a", { commands: ["SelectAll"] });
+    await ui.page.keyboard.up("Control");
     await ui.page.keyboard.sendCharacter(JSON.stringify(argument, null, 2));
     if (picture !== null) await screenshot(picture);
     await click("[data-testid=confirm-modal-button]", "Submit");
@@ -98,8 +102,9 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     );
     await details(/voters 1, 2, 3, 4 \(freezing \d+ ms/);
     await screenshot("temporal-added");
-    await tab("history");
-    await seen("button", "Minimized");
+    // Newer versions of the UI have a tab for the timeline, and older ones show it above the history.
+    await tab((await ui.page.$("[data-testid=timeline-tab]")) === null ? "history" : "timeline");
+    await ui.until("the timeline's steps", `[...document.querySelectorAll("svg text")].some((each) => /osaka/.test(each.textContent))`);
     await screenshot("temporal-steps");
   });
 
