@@ -144,7 +144,7 @@ test("a watch that does not begin in its own time is given up", async (t) => {
   const real = createAgent();
   const timeoutsMs: number[] = [];
   const openStream: Agent["openStream"] = (request) => {
-    timeoutsMs.push(request.headersMs);
+    timeoutsMs.push(Math.round(request.headersMs));
     return real.openStream(request);
   };
   const client = assembleClient({ endpoints: [url] }, { agent: { ...real, openStream }, runtime: steadyRuntime });
