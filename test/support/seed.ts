@@ -9,7 +9,7 @@ function parseSeed(text: string | undefined): number | null {
   throw new Error(`SEED is ${JSON.stringify(text)}. Set it to a whole number below 2^31, or unset it.`);
 }
 
-const given = parseSeed(process.env.SEED);
+const given = parseSeed(process.env["SEED"]);
 
 /** Fixed, so that `npm test` is deterministic. */
 export const seed: number = given ?? 1;
