@@ -9,7 +9,7 @@ const slowFolders = ["browser", "cluster", "fuzz", "limits", "torture"];
 /** This folder's tests keep two cores busy, so nothing runs beside them. */
 const exclusiveFolder = "limits";
 /** Loading the modules that these folders test takes longer than most of their tests, so several files share a process. */
-const sharedFolders = ["cli", "client", "proposals", "protocol", "server", "sim"];
+const sharedFolders = ["cli", "cli/dev", "client", "input", "lab", "proposals", "protocol", "server", "sim"];
 const sharedFilesMax = 16;
 /** Replaces a module for its whole process. */
 const unshared = ["server/peer-versions.test.ts"];

@@ -1,11 +1,14 @@
 /** A copy of the sources in which something is wrong. The shipped code knows nothing of it. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { randomUUID } from "node:crypto";
+import { cpSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Mutant } from "./mutant.ts";
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
+/** Every copy of this process has the same path, so that tsx finds the unchanged files in its cache. */
+const folder = join(tmpdir(), `epoxy-mutant-${randomUUID()}`);
 const COPIED = [
   "input",
   "protocol",
@@ -33,10 +36,10 @@ export function mutate({ name, edits }: Mutant): ReadonlyMap<string, string> {
   return texts;
 }
 
-/** Makes the copy; null: one without a mistake. The caller removes it. */
+/** Makes the copy; null: one without a mistake. The caller removes it before the next one. */
 export function plant(mutant: Mutant | null): { readonly folder: string; remove(): void } {
   const texts = mutant === null ? new Map<string, string>() : mutate(mutant);
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-mutant-"));
+  mkdirSync(folder, { mode: 0o700 });
   for (const name of COPIED) cpSync(join(root, name), join(folder, name), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   for (const [file, text] of texts) writeFileSync(join(folder, file), text);
