@@ -44,8 +44,9 @@ function baseOptions({ log, requestTimeoutMs }: BaseDeps) {
     childLoggerFactory: (logger) => logger,
     requestTimeout: requestTimeoutMs,
     clientErrorHandler: answerClientError,
-    frameworkErrors: (error, _request, reply) => {
+    frameworkErrors: (error, { server, raw }, reply) => {
       // Fastify calls no hook for these errors.
+      if (server.rejectUntrusted(raw.socket)) return void raw.resume();
       void sendError(reply.headers(NOT_KEPT), asEpoxyError(error) ?? new EpoxyError("badRequest", "the URL is not well-formed"));
     },
   } satisfies FastifyServerOptions;

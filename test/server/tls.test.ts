@@ -133,6 +133,7 @@ test("no request of a client with a rejected certificate is handled, and its con
     "with an unknown upgrade": post(upgrade("h2c")),
     "for a stream": `GET ${STREAM_PATH} HTTP/1.1\r\nhost: localhost\r\n${upgrade(STREAM_PROTOCOL)}\r\n`,
     "for an unknown path": "GET /nothing HTTP/1.1\r\nhost: localhost\r\n\r\n",
+    "for a malformed URL": "GET /%zz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n",
   };
   for (const certificate of [{}, issue(others, here)])
     for (const [what, text] of Object.entries(requests))
