@@ -62,7 +62,11 @@ function effectOnWrites(voters: readonly Classified[]): Effect {
   const failed = voters.filter((voter) => !usable.includes(voter) && !unknown.includes(voter));
   const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
   if (voters.length === 0) return { writable: false, text: "no voter is known here: choose another datacenter with --api URL" };
-  if (usable.length + unknown.length < majority) return stopped(recovery([...failed, ...unknown], majority - usable.length));
+  // A voter without a quorum of its own still votes for the peers that reach it.
+  const cutOff = having("no quorum");
+  const reachedBy = ({ hears }: Classified) => cutOff.filter(({ id }) => hears?.heard.includes(id)).length;
+  const stillVoting = Math.max(0, ...voting.map(reachedBy));
+  if (usable.length + stillVoting + unknown.length < majority) return stopped(recovery([...failed, ...unknown], majority - usable.length));
   if (voting.length === 0) {
     if (usable.length >= majority) return stopped("the voters cannot reach each other, so check the network between them");
     return { writable: false, text: `${ifDown}writes have stopped: ${recovery([...failed, ...unknown], majority - usable.length)}` };

@@ -19,6 +19,7 @@ type Datacenter = {
 const up: Datacenter = {};
 const down: Datacenter = { isDown: true };
 const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"] };
+const spoke: Datacenter = { problems: ["only 2 of 4 voters can be reached"] };
 const learner: Datacenter = { listed: "learning", problems: ["this replica is learning: it does not vote yet"] };
 const full: Datacenter = { problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"] };
 const frozen: Datacenter = { own: { frozenEpoch: { epoch: 4, sinceMs: 20_000, cause: null } } };
@@ -73,6 +74,7 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
   [[alone, down, down, down], 4, "dc-2, dc-3 and dc-4 are down; writes have stopped: start 2 of dc-2, dc-3 and dc-4"],
   [[alone, alone, alone], 4, "writes have stopped: the voters cannot reach each other, so check the network between them"],
   [[up, up, alone], 3, "dc-3 is cut off from the other voters; one more failure stops writes"],
+  [[up, spoke, spoke, spoke], 3, "dc-2, dc-3 and dc-4 are cut off from the other voters; dc-1 still reports a quorum"],
   [[up, { silent: [3] }, { silent: [2] }], 3, "dc-2 and dc-3 have lost contact with a voter; writes survive 1 failure"],
   [[up, up, { apiIsDown: true }], 3, "dc-3 is up but unreachable from here; writes survive 1 failure"],
   [[up, full, down], 4, "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3"],
