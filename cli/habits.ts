@@ -85,7 +85,9 @@ function fromConsul(command: string, args: readonly string[]): readonly string[]
     throw new UsageError(`to write the contents of a file, use: epoxy put KEY - < ${file.slice(1)}`);
   // In Consul this option means that the value is base64. Here it would apply to the key.
   if (args.includes("--base64")) throw new UsageError(`--base64 applies to the key here, not to the value: see epoxy ${command} --help`);
-  return args.map((arg) => (command !== "put" && /^--?recurse(=true)?$/.test(arg) ? "--prefix" : arg));
+  // After `--`, the word is a key.
+  const optionsEnd = args.includes("--") ? args.indexOf("--") : args.length;
+  return args.map((arg, at) => (command !== "put" && at < optionsEnd && /^--?recurse(=true)?$/.test(arg) ? "--prefix" : arg));
 }
 
 /** A line to print after a usage error, or nothing. @param path the command, such as "epoxy get" */

@@ -20,6 +20,8 @@ test("habits that work, against three replicas", async (t) => {
     assert.equal(await run(words), "config/a\t1\t1\nconfig/b\t1\t2\n");
   assert.equal(await run("get config/ --prefix --keys-only --limit 1"), "config/a\n");
   assert.equal(await run("kv delete -recurse config/"), "ok, 2 keys deleted\n");
+  await run("kv put -- -recurse 3");
+  assert.equal(await run("kv get -- -recurse"), "3");
 
   const id = (await run("lease grant 600")).trim();
   await run("put session alice --ttl 900");
