@@ -7,8 +7,8 @@ import { fileURLToPath } from "node:url";
 import type { Mutant } from "./mutant.ts";
 
 export const root = fileURLToPath(new URL("../..", import.meta.url));
-/** Every copy of this process has the same path, so that tsx finds the unchanged files in its cache. */
-const folder = join(tmpdir(), `epoxy-mutant-${randomUUID()}`);
+/** The paths of removed copies. They are used again, so that tsx finds the unchanged files in its cache. */
+const freePaths: string[] = [];
 const COPIED = [
   "input",
   "protocol",
@@ -36,12 +36,17 @@ export function mutate({ name, edits }: Mutant): ReadonlyMap<string, string> {
   return texts;
 }
 
-/** Makes the copy; null: one without a mistake. The caller removes it before the next one. */
+/** Makes the copy; null: one without a mistake. The caller removes it. */
 export function plant(mutant: Mutant | null): { readonly folder: string; remove(): void } {
   const texts = mutant === null ? new Map<string, string>() : mutate(mutant);
+  const folder = freePaths.pop() ?? join(tmpdir(), `epoxy-mutant-${randomUUID()}`);
   mkdirSync(folder, { mode: 0o700 });
   for (const name of COPIED) cpSync(join(root, name), join(folder, name), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   for (const [file, text] of texts) writeFileSync(join(folder, file), text);
-  return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) };
+  const remove = () => {
+    rmSync(folder, { recursive: true, force: true });
+    freePaths.push(folder);
+  };
+  return { folder, remove };
 }
