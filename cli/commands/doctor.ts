@@ -235,7 +235,7 @@ function checkPeers(name: string, { hears, untold }: Health, gone: readonly numb
   const { heard, silent } = hears ?? { heard: [], silent: [] };
   const parts = [
     ...(heard.length === 0 ? [] : [`hears ${heard.join(", ")}`]),
-    ...(silent.length === 0 ? [] : [`not ${silent.join(", ")}`]),
+    ...(silent.length === 0 ? [] : [`${heard.length === 0 ? "does not hear" : "not"} ${silent.join(", ")}`]),
   ];
   const found = untold === null ? parts.join(", ") || "none" : `not known: ${untold}`;
   return [
@@ -307,7 +307,8 @@ function checkFormat({ format = 1 }: ClusterAnswer, members: readonly Health[]):
 function checkDeleted({ deletedKeys, forgetsDeletedKeys }: ClusterAnswer): Finding[] {
   if (deletedKeys == null) return [];
   if (deletedKeys.count === 0) return [finding("deleted keys", true, "0", "")];
-  const cost = `${deletedKeys.count.toLocaleString("en")} (about ${(deletedKeys.bytes / 1e6).toFixed(1)} MB of tombstones in Redis)`;
+  const size = deletedKeys.bytes < 1e5 ? "under 0.1" : `about ${(deletedKeys.bytes / 1e6).toFixed(1)}`;
+  const cost = `${deletedKeys.count.toLocaleString("en")} (${size} MB of tombstones in Redis)`;
   const end =
     forgetsDeletedKeys === true ? "each is purged after a day or two" : "`epoxy members forget-deleted` explains how to purge them";
   return [finding("deleted keys", true, `${cost}; ${end}`, "")];

@@ -18,7 +18,7 @@ test("a cluster forgets deleted keys only after somebody has said yes to what pr
   await until("it is counted", () => cluster.replica(1).report().deletedKeys?.count === 1);
   assert.match(
     (await run("doctor")).stdout,
-    /^ok\tdeleted keys\t1 \(about 0\.0 MB of tombstones in Redis\); `epoxy members forget-deleted` explains how/m,
+    /^ok\tdeleted keys\t1 \(under 0\.1 MB of tombstones in Redis\); `epoxy members forget-deleted` explains how/m,
   );
 
   const asked = await run("members", "forget-deleted");

@@ -113,6 +113,17 @@ test("with one voter down, status keeps its exit code and piped columns, and doc
 test("doctor does not blame the voter that waits for a majority", async (t) => {
   const { stdout } = await (await serve(t, [alone, down]))("doctor");
   assert.deepEqual(stdout.match(/^BAD\t[^\t]*/gm), ["BAD\tdatacenter 2 (dc-2)"]);
+  assert.match(stdout, /^ok\tdatacenter 1 \(dc-1\) peers\tdoes not hear 2$/m);
+});
+
+test("doctor does not round the size of tombstones to zero", async (t) => {
+  for (const [bytes, size] of [
+    [200, "under 0.1"],
+    [2_500_000, "about 2.5"],
+  ] as const) {
+    const { stdout } = await (await serve(t, [up], { deletedKeys: { count: 1, bytes } }))("doctor");
+    assert.ok(stdout.includes(`\t1 (${size} MB of tombstones in Redis)`), stdout);
+  }
 });
 
 test("doctor reports Redis and Temporal from what the servers know", async (t) => {
