@@ -1,6 +1,7 @@
 // Installs the npm packages of the lock file.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { withCheckoutLock } from "./lock.mjs";
 import { messageOf, root, run } from "./run.mjs";
 
 /** @typedef {Readonly<Record<string, { version?: string, optional?: boolean, devOptional?: boolean }>>} Packages by their path */
@@ -11,16 +12,22 @@ const flags = ["--loglevel=error", "--include=dev", "--ignore-scripts", "--no-au
 /** @param {import("./run.mjs").Job} job */
 export async function installPackages(job) {
   if (packagesAreCurrent()) return;
-  await job.progress.during("npm packages", async () => {
-    try {
-      await run(job, ["npm", "ci", ...flags]);
-    } catch (error) {
-      if (!/npm (error|ERR!) code EUSAGE/.test(messageOf(error))) throw error;
-      // Some registries lack the optional binaries of other platforms, and `npm ci` fails if its list differs from the lock file.
-      // `npm install` uses the same versions, but accepts that.
-      await run(job, ["npm", "install", "--no-save", ...flags]);
-    }
+  await withCheckoutLock(job, async () => {
+    // Another set-up may have installed them in the meantime.
+    if (!packagesAreCurrent()) await job.progress.during("npm packages", () => runNpm(job));
   });
+}
+
+/** @param {import("./run.mjs").Job} job */
+async function runNpm(job) {
+  try {
+    await run(job, ["npm", "ci", ...flags]);
+  } catch (error) {
+    if (!/npm (error|ERR!) code EUSAGE/.test(messageOf(error))) throw error;
+    // Some registries lack the optional binaries of other platforms, and `npm ci` fails if its list differs from the lock file.
+    // `npm install` uses the same versions, but accepts that.
+    await run(job, ["npm", "install", "--no-save", ...flags]);
+  }
 }
 
 /** npm writes node_modules/.package-lock.json last, so an interrupted install never looks complete. */

@@ -217,6 +217,31 @@ test("packages and programs are installed at the same time, and a signal leaves 
   assert.deepEqual(fs.readdirSync(cacheFolder(), { recursive: true }), ["bin"]);
 });
 
+test("two set-ups of one checkout install the packages once, also after a set-up that was killed", async (t) => {
+  const machine = newMachine(t);
+  const checkout = newCheckout(machine);
+  process.env.PATH += `:${machine.made}`;
+  const go = join(machine.folder, "go-on");
+  machine.add(
+    "npm",
+    `until [ -e "${go}" ]; do sleep 0.1; done; mkdir node_modules; cp npm-shrinkwrap.json node_modules/.package-lock.json`,
+  );
+  fs.symlinkSync(`${spawnSync("env").pid}`, join(checkout, ".setup.lock"));
+  const start = () => {
+    const child = spawn(process.execPath, [join(checkout, "scripts/setup.mjs"), "--no-build"], { stdio: ["ignore", "ignore", "pipe"] });
+    t.after(() => child.kill());
+    return { printed: once(child.stderr, "data"), ended: once(child, "exit") };
+  };
+  const first = start();
+  await eventually("npm runs", patienceMs, () => machine.calls().length > 0);
+  const second = start();
+  await second.printed;
+  fs.writeFileSync(go, "");
+  assert.deepEqual((await Promise.all([first.ended, second.ended])).flat(), [0, null, 0, null]);
+  assert.equal(machine.calls().length, 1);
+  assert.equal(fs.readdirSync(checkout).includes(".setup.lock"), false);
+});
+
 test("on a terminal the progress is one line, which is erased at the end", async (t) => {
   newMachine(t);
   process.env.TERM = "xterm";
