@@ -66,7 +66,10 @@ function effectOnWrites(voters: readonly Classified[]): Effect {
   const cutOff = having("no quorum");
   const reachedBy = ({ hears }: Classified) => cutOff.filter(({ id }) => hears?.heard.includes(id)).length;
   const stillVoting = Math.max(0, ...voting.map(reachedBy));
-  if (usable.length + stillVoting + unknown.length < majority) return stopped(recovery([...failed, ...unknown], majority - usable.length));
+  // From the minority side of a partition, a working majority looks the same as one that is down.
+  const unlessPartition = having("down").length >= majority ? " (if this is a network partition, they may still accept writes)" : "";
+  if (usable.length + stillVoting + unknown.length < majority)
+    return stopped(`${recovery([...failed, ...unknown], majority - usable.length)}${unlessPartition}`);
   if (voting.length === 0) {
     if (usable.length >= majority) return stopped("the voters cannot reach each other, so check the network between them");
     return { writable: false, text: `${ifDown}writes have stopped: ${recovery([...failed, ...unknown], majority - usable.length)}` };

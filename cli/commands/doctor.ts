@@ -8,7 +8,7 @@ import { certificateTroubles, dayOf } from "../../server/access/certificates.ts"
 import { variable } from "../../server/settings/sources.ts";
 import { conditionOf } from "../condition.ts";
 import { type Context, withClient } from "../context.ts";
-import { coordinatorName, describeChange } from "../describe-change.ts";
+import { coordinatorName } from "../describe-change.ts";
 import { exit, hintOf, tlsHintOf } from "../exit.ts";
 import { type Finding, failure, finding } from "../finding.ts";
 import { type Health, healthOfAll, hearsQuorum } from "../health.ts";
@@ -141,7 +141,7 @@ function checkReconfiguration(cluster: ClusterAnswer, hasQuorum: boolean): Findi
   return finding(
     "reconfiguration",
     !isLate,
-    reconfiguration.phase === "settled" ? "settled" : describeChange(cluster),
+    reconfiguration.phase,
     "a change has been in progress for over an hour: `epoxy members` shows what it waits for, `epoxy members cancel` cancels it",
   );
 }

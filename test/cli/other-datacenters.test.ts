@@ -119,6 +119,12 @@ test("status --check follows real replicas as they fail one after the other", as
     return (await check()).code;
   };
   assert.equal(await fail(3, "dc-3 is down; one more failure stops writes"), 3);
-  assert.equal(await fail(2, "dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3"), 4);
+  assert.equal(
+    await fail(
+      2,
+      "dc-2 and dc-3 are down; writes have stopped: start dc-2 or dc-3 (if this is a network partition, they may still accept writes)",
+    ),
+    4,
+  );
   assert.equal((await check(gone)).code, 4);
 });
