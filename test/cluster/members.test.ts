@@ -61,7 +61,7 @@ describe("members", () => {
   });
 
   const members = (api: string, ...args: readonly string[]) =>
-    promisify(execFile)(process.execPath, [launcher, "members", ...args, "--api", api], { timeout: 60_000 });
+    promisify(execFile)(process.execPath, [launcher, "members", ...args, "--api", api], { timeout: patienceMs });
   /** As `epoxy members --json | sed … | epoxy members set - --wait`. */
   async function edit(api: string, changes: readonly (readonly [from: string, to: string])[]): Promise<void> {
     const { stdout } = await members(api, "list", "--json");

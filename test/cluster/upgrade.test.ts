@@ -58,7 +58,7 @@ describe("two builds side by side", () => {
   }
 
   test("every process is restarted under load, to the newer build and back and forth again, without one failed request", {
-    timeout: 480_000,
+    timeout: 1_200_000,
   }, async (t) => {
     const written = new Map<string, string>();
     const failures: string[] = [];

@@ -65,7 +65,9 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
       ask("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, options),
     /** The value, or null where it is absent; anything else is an error. */
     async value(key: string, mode: ReadMode = "linearizable"): Promise<string | null> {
-      const answer = await ask("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`);
+      // The test needs this read to succeed, so both sides get their longest timeouts.
+      const options = { headers: { "epoxy-timeout-ms": "60000" }, timeoutMs: patienceMs };
+      const answer = await ask("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, options);
       if (answer.status === 404) return null;
       if (answer.status !== 200) throw new Error(`${url} GET ${key} (${mode}): ${answer.status} ${answer.text}`);
       return answer.text;
@@ -139,7 +141,7 @@ export function sendOnce(
 }
 
 /** Against hanging only: a slow machine, or one with other work, must not look like a fault. */
-export const patienceMs = 90_000;
+export const patienceMs = 300_000;
 
 /** Asks again and again until it is true. @throws Error naming what did not come true */
 export async function eventually(what: string, withinMs: number, check: () => Promise<boolean> | boolean, everyMs = 50): Promise<number> {

@@ -7,7 +7,7 @@ import { findChromium } from "../../scripts/tools.mjs";
 
 const screenshots = fileURLToPath(new URL("../screenshots/", import.meta.url));
 /** Against hanging only: a slow machine must not look like a fault. */
-const pageMs = 60_000;
+const pageMs = 180_000;
 
 /** For `skip`: false where there is a browser, else why the test cannot run. */
 export const noBrowser: string | false = findChromium() === null ? "Chromium is missing: npm run setup -- --test-tools installs it" : false;

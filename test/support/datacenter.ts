@@ -20,7 +20,7 @@ export type TestDatacenter = {
   end(): Promise<void>;
 };
 
-/** Resolves when its server answers. `redis`: one that is there already; `serverArgs`: of its server besides. */
+/** Resolves when its server responds and its worker has started. `redis`: one that is there already; `serverArgs`: of its server besides. */
 export async function startDatacenter(
   cluster: TestCluster,
   name: string,
@@ -59,6 +59,12 @@ export async function startDatacenter(
   const api = apiAt(apiUrl);
   try {
     await eventually(`${name} answers`, patienceMs, async () => (await api.ask("GET", "/healthz")).status === 200);
+    // Otherwise the worker would still load its modules while a test's writers take the CPU.
+    await eventually(
+      `${name}'s worker has started`,
+      patienceMs,
+      () => /waiting until the coordinator adds|the worker runs/.test(said) || children[1].exitCode !== null,
+    );
   } catch (error) {
     await end();
     throw new Error(`${name} does not start:\n${said}`, { cause: error });

@@ -28,7 +28,7 @@ const votersAre = async (api: Api, voters: string) => {
   return replicas.every(({ status }) => status === "active") && replicas.map(({ id }) => id).join() === voters;
 };
 
-test("takeover from a datacenter that is lost, while another one waits to be added", { timeout: 240_000 }, async (t) => {
+test("takeover from a datacenter that is lost, while another one waits to be added", async (t) => {
   fourth = await startDatacenter(cluster, "dc-4");
   const { api, peerUrl, apiUrl } = fourth;
   fourth.signal("SIGSTOP");

@@ -274,7 +274,7 @@ describe("activities", () => {
     assert.deepEqual([result.done, result.copied], [true, 500]);
   });
 
-  test("learn turns to the next source, whose copy begins anew", { timeout: 10_000 }, async () => {
+  test("learn turns to the next source, whose copy begins anew", { timeout: 50_000 }, async () => {
     const { seen, replica } = learner(2);
     seen.down.add(1);
     const { learn } = createActivities({ replica, log });

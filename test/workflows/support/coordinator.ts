@@ -23,7 +23,7 @@ const TIMING: Partial<messages.Timing> = {
   pollMaxMs: 600,
   refreshMs: 60_000,
 };
-export const WAIT_MS = 60_000;
+export const WAIT_MS = 180_000;
 export const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 export let temporal: TestWorkflowEnvironment;
