@@ -20,6 +20,7 @@ const small: Shape = {
   fail: 0.08,
   sameValues: 0.4,
   onVersion: 0,
+  negated: 0.3,
   ticks: 8,
   silent: 0.3,
 };

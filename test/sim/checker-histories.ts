@@ -18,6 +18,8 @@ export type Shape = {
   readonly sameValues: number;
   /** Share of conditions on the version. */
   readonly onVersion: number;
+  /** The share of conditions on values that are "none of these". */
+  readonly negated?: number;
   /** Longest operation, in ticks of the clock. */
   readonly ticks: number;
   /** Share of adds inside a txn or a proposal that have limits. */
@@ -138,14 +140,15 @@ function randomValue(dice: Dice, { sameValues, kinds }: Shape, name: string): st
 }
 
 /** Half of them name what is there. */
-function randomExpectation(dice: Dice, { onVersion }: Shape, state: StoreState, key: string): Expectation {
+function randomExpectation(dice: Dice, { onVersion, negated = 0 }: Shape, state: StoreState, key: string): Expectation {
   const now = state.get(key);
   if (dice.chance(onVersion)) return { expectVersion: Math.max(0, (now?.version ?? 0) - (dice.chance(0.5) ? 0 : dice.between(-1, 1))) };
   const current: Value = now?.value == null ? null : new TextDecoder().decode(now.value);
   const guesses: Value[] = [null, "a", "b", "1"];
   const values = dice.chance(0.5) ? [current] : [dice.pick(guesses)];
   const listed = dice.chance(0.3) ? [...values, dice.pick(guesses)] : values;
-  return dice.chance(0.3) ? { expectNoneOf: listed } : { expectOneOf: listed };
+  // Without `negated` no number is drawn, so that the histories of oracle.json stay the same.
+  return negated > 0 && dice.chance(negated) ? { expectNoneOf: listed } : { expectOneOf: listed };
 }
 
 function thin(dice: Dice, op: string, result: Result, silent: number): Result {
