@@ -37,7 +37,7 @@ export type Cluster = {
   boot(site: Site): void;
   drive(site: Site): Driver;
   /** Bootstraps the first site and brings in the others. False: it did not form within the time. */
-  form(): Promise<boolean>;
+  form(withinMs?: number): Promise<boolean>;
 };
 
 export function createCluster(world: World, options: ClusterOptions): Cluster {
@@ -100,12 +100,12 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
       cluster.drivers.push(driver);
       return driver;
     },
-    form: () => form(world, cluster, options.replicas),
+    form: (withinMs = 60_000) => form(world, cluster, options.replicas, withinMs),
   };
   return cluster;
 }
 
-async function form(world: World, cluster: Cluster, replicas: number): Promise<boolean> {
+async function form(world: World, cluster: Cluster, replicas: number, withinMs: number): Promise<boolean> {
   const all = Array.from({ length: replicas }, () => cluster.addSite());
   const [first] = all as [Site];
   const [process] = running(first) as [Process];
@@ -114,6 +114,6 @@ async function form(world: World, cluster: Cluster, replicas: number): Promise<b
   await within(world, 10_000, process.replica.bootstrap(input));
   for (const site of all) cluster.desired.wanted.set(site.number, { voter: true });
   const driver = cluster.drive(first);
-  for (let waited = 0; waited < 60_000 && !driver.settled && world.violation === null; waited += 100) await pause(world, 100);
+  for (let waited = 0; waited < withinMs && !driver.settled && world.violation === null; waited += 100) await pause(world, 100);
   return driver.settled;
 }

@@ -221,7 +221,13 @@ async function story({ world, cluster, observer, plan, history, upgrade }: Story
 }
 
 /** Waits until nobody asks and all is as it must be in the end, with somebody who changes the members wherever a voter stays. */
-export async function settle(world: World, cluster: Cluster, observer: Observer, isQuiet: () => boolean): Promise<void> {
+export async function settle(
+  world: World,
+  cluster: Cluster,
+  observer: Observer,
+  isQuiet: () => boolean,
+  membersMs: number = MEMBERS_SETTLE_MS,
+): Promise<void> {
   const startMs = world.schedule.nowMs();
   const since: OpenSince = new Map();
   for (const driver of cluster.drivers) driver.stopped = true;
@@ -242,7 +248,7 @@ export async function settle(world: World, cluster: Cluster, observer: Observer,
     const left = unfinished(observer.ledger, all);
     // Whoever still asks may begin something new, which must come to its end as well.
     if (left === null && driver?.settled === true && isQuiet()) return;
-    if (now - startMs > MEMBERS_SETTLE_MS)
+    if (now - startMs > membersMs)
       return violate(
         world,
         "I19",

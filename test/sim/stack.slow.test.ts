@@ -23,3 +23,9 @@ test("no collection in a server or client grows with finished work", async () =>
   assert.equal((await runMemorySeed(1, tally.count)).violation, null);
   assert.equal(tally.of("memory: checked"), 1);
 });
+
+for (const seed of [1845, 2029]) {
+  test(`a snapshot transfer of several hundred pages has the time to finish: seed ${seed}`, async () => {
+    assert.equal((await runStackSeed(seed, () => {})).violation, null);
+  });
+}

@@ -29,6 +29,9 @@ export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMa
   };
 export type SimStack = Stack & { readonly servers: Servers; cluster(): Cluster; form(): Promise<void> };
 
+/** The workload leaves over a thousand records, and a simulated snapshot transfer takes a round trip for every four (sim/tuning.ts). */
+const JOIN_MS = 300_000;
+
 const unobserved = { siteOpened() {}, onRequest() {}, onReply() {} };
 
 export function createSimStack(world: World, shape: Shape): SimStack {
@@ -41,7 +44,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   const site = (datacenter: number) => cluster.sites[datacenter - 1] as Site;
   const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
   const form = async () => {
-    if (!(await cluster.form())) throw new Error("the cluster did not form");
+    if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
     for (const driver of cluster.drivers) driver.stopped = true;
   };
   return {
@@ -66,7 +69,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
       return async () => {
         cluster.weather = CALM;
         trouble.stop();
-        if (reconfigurations + losses > 0) await settle(world, cluster, observer, () => true);
+        if (reconfigurations + losses > 0) await settle(world, cluster, observer, () => true, JOIN_MS);
       };
     },
     async restore(backup) {
