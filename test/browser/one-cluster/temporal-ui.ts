@@ -102,8 +102,13 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await details(/voters 1, 2, 3, 4 \(freezing \d+ ms/);
     await screenshot("temporal-added");
     // Newer versions of the UI have a tab for the timeline, and older ones show it above the history.
-    await tab((await ui.page.$("[data-testid=timeline-tab]")) === null ? "history" : "timeline");
-    await ui.until("the timeline's steps", `[...document.querySelectorAll("svg text")].some((each) => /osaka/.test(each.textContent))`);
+    if ((await ui.page.$("[data-testid=timeline-tab]")) === null) {
+      await tab("history");
+      await seen("button", "Minimized");
+    } else {
+      await tab("timeline");
+      await ui.until("the timeline's steps", `[...document.querySelectorAll("svg text")].some((each) => /osaka/.test(each.textContent))`);
+    }
     await screenshot("temporal-steps");
   });
 
