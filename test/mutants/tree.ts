@@ -16,6 +16,8 @@ const COPIED = [
   "sim",
   "server",
   "client",
+  "cli",
+  "deploy",
   "activities",
   "workflows",
   "scripts",
