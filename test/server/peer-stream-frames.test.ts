@@ -138,7 +138,7 @@ test("a caller that sends without end is not read on", async (t) => {
   const { send, frames, socket } = (await rawStream(port, [])) as Required<Awaited<ReturnType<typeof rawStream>>>;
   const long = Buffer.concat([Buffer.alloc(60_000, ","), message]);
   for (let i = 1; i <= 500; i++) send(REQUEST, i, [long]);
-  await until("as many as may be under way", () => handled >= limits.peerConnectionsMax);
+  await until("as many as may be in flight", () => handled >= limits.peerConnectionsMax);
   await steadyClock.sleep(100);
   // What had been read already comes too.
   assert.ok(handled < limits.peerConnectionsMax + 10, `${handled}`);
