@@ -23,6 +23,8 @@ export type DatabaseStoreOptions = {
   /** How long opening the store may take, not counting the time in which the database recovers its data. */
   readonly connectMs?: number;
   readonly cacheEntriesMax?: number;
+  /** The timer for transactions that are held back. Default: `setTimeout`. */
+  readonly later?: (ms: number, run: () => void) => void;
   /** PostgreSQL gets a larger batch in several calls of one transaction. */
   readonly callBytesMax?: number;
   /** Whether PostgreSQL stores this process's failover setting. False for a command, which must not change that of the servers. */

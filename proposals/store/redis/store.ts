@@ -68,7 +68,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     codec: createChecksumCodec({ limits, formats }),
     // Runs after this turn of the event loop, so that everything from one read of the network goes in one batch.
     defer: (run) => void setImmediate(run),
-    later: (ms, run) => void setTimeout(run, ms),
+    later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
   });
   return {
     ...store,

@@ -1,0 +1,60 @@
+/** The counted process: three datacenters, and the clients of each workload in turn. bench/instructions.ts starts it. */
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { Session } from "node:inspector/promises";
+import { join } from "node:path";
+import { createClient } from "./client.ts";
+import { formCluster } from "./cluster.ts";
+import { DATACENTERS, type Plan, sendControl } from "./control.ts";
+import { type Datacenter, startDatacenter } from "./datacenter.ts";
+import { startLockstep } from "./lockstep.ts";
+import { firstRequest, requestsOf } from "./requests.ts";
+import type { Workload } from "./workloads.ts";
+
+const plan = JSON.parse(process.argv[2] ?? "") as Plan;
+const lockstep = startLockstep();
+
+/** Forks, and ends the fork at once: there is no such program. See cachegrind.ts. */
+function count(): void {
+  spawnSync(join(plan.folder, "no-program"));
+  sendControl({ kind: "count" });
+}
+
+async function counted(work: () => Promise<void>): Promise<void> {
+  count();
+  await work();
+  count();
+}
+
+async function profiled(file: string, work: () => Promise<void>): Promise<void> {
+  const session = new Session();
+  session.connect();
+  await session.post("Profiler.enable");
+  await session.post("Profiler.setSamplingInterval", { interval: 200 });
+  await session.post("Profiler.start");
+  await work();
+  const { profile } = await session.post("Profiler.stop");
+  session.disconnect();
+  writeFileSync(file, JSON.stringify(profile));
+}
+
+async function runWorkload(datacenters: readonly Datacenter[], workload: Workload): Promise<void> {
+  const clients = Array.from({ length: workload.clients }, (_, index) => createClient(datacenters[index % DATACENTERS]?.apiPath ?? ""));
+  const send = async (requests: Buffer[]): Promise<void> => {
+    const [next, onResponse] = [() => requests.pop(), () => lockstep.spend(workload.requestMs)];
+    await Promise.all(clients.map((client) => client.run(next, onResponse)));
+  };
+  const [warmUp, measured] = [requestsOf(workload, workload.warmUp), requestsOf(workload, workload.measured)];
+  lockstep.setBusyShare(workload.busyShare);
+  await send([firstRequest]);
+  await send(warmUp);
+  if (plan.profiles === null) await counted(() => send(measured));
+  else await profiled(join(plan.profiles, `${workload.name}.cpuprofile`), () => send(measured));
+  for (const client of clients) client.close();
+}
+
+const datacenters: Datacenter[] = [];
+for (let index = 0; index < DATACENTERS; index++) datacenters.push(await startDatacenter(plan, lockstep, index));
+await formCluster(lockstep.clock, datacenters);
+for (const workload of plan.workloads) await runWorkload(datacenters, workload);
+process.exit(0);

@@ -1,0 +1,31 @@
+/** The bytes of the HTTP requests. They are built before the count begins. */
+import { createHash } from "node:crypto";
+import { setCommands } from "../../../cli/bench/keys.ts";
+import type { Workload } from "./workloads.ts";
+
+export const TOKEN = "the-token-of-the-benchmark";
+const VALUE = "v".repeat(64);
+const READ_KEY = "0".repeat(16);
+
+let keysMade = 0;
+
+function newKey(): string {
+  return createHash("sha256").update(String(keysMade++)).digest("hex").slice(0, 16);
+}
+
+function encode(method: string, path: string, body: string | null = null, type = "application/octet-stream"): Buffer {
+  const content = body === null ? "" : `content-type: ${type}\r\ncontent-length: ${body.length}\r\n`;
+  return Buffer.from(`${method} ${path} HTTP/1.1\r\nhost: epoxy.test\r\nauthorization: Bearer ${TOKEN}\r\n${content}\r\n${body ?? ""}`);
+}
+
+/** Writes the key that the reads ask for. */
+export const firstRequest: Buffer = encode("PUT", `/v1/kv/${READ_KEY}`, VALUE);
+
+export function requestsOf({ name, keys }: Workload, count: number): Buffer[] {
+  return Array.from({ length: count }, () => {
+    if (name === "read") return encode("GET", `/v1/kv/${READ_KEY}`);
+    if (name !== "batch") return encode("PUT", `/v1/kv/${newKey()}`, VALUE);
+    const { path, body } = setCommands(Array.from({ length: keys }, newKey), VALUE);
+    return encode("POST", path, body, "application/json");
+  });
+}

@@ -1,0 +1,52 @@
+/** One Redis with the shipped configuration, which holds the three datacenters in three databases. */
+import { spawn } from "node:child_process";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Redis } from "ioredis";
+import { writeRedisFiles } from "../../cli/dev/redis-files.ts";
+import { CommandError } from "../../cli/exit.ts";
+import { findRedis } from "../../scripts/tools.mjs";
+import type { Scope } from "../paired/run.ts";
+import type { Counter } from "./cachegrind.ts";
+
+export type CountedRedis = {
+  /** Its Unix socket. */
+  readonly path: string;
+  /** The instructions so far. */
+  count(): Promise<number>;
+};
+
+const POLL_MS = 20;
+/** The timer of Redis runs by the real clock, so it runs as rarely as it can. A sync is the kernel's work, which is not counted. */
+const overrides = ["--hz", "1", "--dynamic-hz", "no", "--appendfsync", "no", "--auto-aof-rewrite-percentage", "0"];
+
+export async function startRedis(scope: Scope, folder: string, counter: Counter): Promise<CountedRedis> {
+  const program = findRedis();
+  if (program === null) throw new CommandError("Redis was not found: run npm run setup");
+  const [data, path] = [join(folder, "data"), join(folder, "redis.sock")];
+  mkdirSync(data);
+  const config = writeRedisFiles({ folder, data, port: 0, allowsAnonymous: true });
+  const [command = "", ...args] = counter.command([program, config, "--unixsocket", path, ...overrides]);
+  const child = spawn(command, args, { stdio: "ignore" });
+  scope.defer(() => child.kill("SIGKILL"));
+  while (!existsSync(path)) {
+    if (child.exitCode !== null) throw new CommandError(`${program} ended with exit code ${child.exitCode} as it started`);
+    await sleep(POLL_MS);
+  }
+  const operator = new Redis({ path });
+  scope.defer(() => operator.disconnect());
+  await operator.ping();
+  // BGSAVE forks, and without a data directory the fork ends at once. The open AOF is not affected.
+  rmSync(data, { recursive: true });
+  return {
+    path,
+    async count() {
+      await operator.bgsave();
+      // Redis notices the end of the fork once a second.
+      do await sleep(1_100);
+      while ((await operator.info("persistence")).includes("rdb_bgsave_in_progress:1"));
+      return counter.takeCount();
+    },
+  };
+}
