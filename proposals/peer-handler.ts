@@ -24,6 +24,7 @@ import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { isReceivingSnapshot } from "./core/identity-cache.ts";
 import { about, instanceOf } from "./core/log-subject.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
+import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
@@ -119,6 +120,8 @@ async function dispatch(ctx: Context, syncer: Syncer, request: PeerRequest, head
     case "commit":
     case "waiting":
       return handleAcceptor(ctx, request);
+    case "shortCommit":
+      return handleShortCommit(ctx, request);
     case "readIndex":
       return ctx.votingGuard.suspension() === null ? handleReadIndex(ctx, request, header.from) : noVote(ctx);
     case "sync":
@@ -236,6 +239,13 @@ export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Pr
   if (commits) void followCommit(ctx, request.id, executed);
   if (reply.kind === "staleEpoch") ctx.meter.count("epoxy_stale_epoch_total");
   return reply;
+}
+
+/** PROPOSAL 25b: with its payload, a short Commit is a Commit like any other. */
+async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<PeerReply> {
+  const { epoch, id, deps } = request;
+  const value = await payloadOf(ctx, request);
+  return value === null ? { kind: "payloadMissing" } : handleAcceptor(ctx, { kind: "commit", epoch, id, value, deps });
 }
 
 async function followCommit(ctx: Context, id: InstanceId, executed: Executed | null): Promise<void> {

@@ -2,7 +2,8 @@
  * Cluster formats (RECONFIGURE steps 18 to 21). Records, commands and voting rules that older builds do not know start a new format, and
  * are used only in epochs of that format or later. Format 1 is that of the first version. Format 2 adds leases. Format 3 adds the
  * expectation `listed`, adds with limits, previous values in changes, and the time in responses (KEYS rule 12). Format 4 keeps record names
- * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md).
+ * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md). Format 6 adds the short Commit
+ * (PROPOSAL 25b).
  */
 import type { ChainLink } from "./types.ts";
 
@@ -11,12 +12,13 @@ export type Formats = { readonly newest: number };
 
 export const defaultFormats: Formats = Object.freeze({
   /** The newest format that this build knows. A new cluster begins with it, and an older one moves to it by `epoxy members upgrade`. */
-  newest: 5,
+  newest: 6,
 });
 
 /** Added to the format of an epoch that purges tombstones, so that a build without purging refuses its link. */
 const PURGING = 1_000;
 export const FIRST_PURGING_FORMAT = 5;
+export const FIRST_SHORT_COMMIT_FORMAT = 6;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {

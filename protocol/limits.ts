@@ -126,6 +126,8 @@ export const defaultLimits = Object.freeze({
   watchUnreadBytesMax: 128 * 1024 * 1024,
   /** How long a commit may wait for other requests to share its message, if no client is known to wait for the commit. */
   commitWaitMs: 5,
+  /** A smaller payload is sent again with its commit. Its hash would save too little to risk a second round trip (decision 0030). */
+  shortCommitBytesMin: 1024,
   pageEntriesMax: 500,
   pageBytesMax: 4 * 1024 * 1024,
   /** How often a process polls the store for outcomes that its clients wait for. Another process may have executed them. */

@@ -71,6 +71,8 @@ export type AcceptorRequest =
 
 export type PeerRequest =
   | AcceptorRequest
+  /** A Commit that names its payload by the SHA-256 of its bytes, in hex (PROPOSAL 25b). Only in epochs of format 6 or later. */
+  | { readonly kind: "shortCommit"; readonly epoch: Epoch; readonly id: InstanceId; readonly payloadHash: string; readonly deps: Deps }
   /** Requests the ids in the conflict index of these footprints that a read must wait for (PROPOSAL 58). */
   | { readonly kind: "readIndex"; readonly epoch: Epoch; readonly footprints: readonly Footprint[] }
   /** A heartbeat that says what the sender has, so that each side sees what it lacks. */
@@ -157,6 +159,8 @@ export type RefusedByEpoch =
 
 export type PeerReply =
   | AcceptorReply
+  /** The receiver of a short Commit lacks the payload, and needs the whole Commit. */
+  | { readonly kind: "payloadMissing" }
   | { readonly kind: "readIndexOk"; readonly ids: readonly InstanceId[]; readonly hasAdders: boolean; readonly globalFloor: Frontier }
   | ({ readonly kind: "syncOk" } & SyncState)
   | { readonly kind: "instances"; readonly instances: readonly CommittedInstance[] }

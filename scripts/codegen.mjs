@@ -9,7 +9,7 @@ const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "pr
 /** What later formats of the cluster add to published schemas. */
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1"];
 /** @type {Record<string, string[]>} */
-const additions = { v1: later, "records-v1": later };
+const additions = { v1: [...later, "short-commit-v1"], "records-v1": later };
 
 /** Types with handwritten readers and writers in scalars.ts, which check their ranges. */
 const scalars = new Set([

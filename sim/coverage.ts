@@ -24,6 +24,7 @@ const GROUPS = {
   store: ["requestLost", "replyLost", "unreachable", "doubtNotDone", "doubtDone", "crashBefore", "crashAfter"],
   "died after": ["initial", "preaccepted", "accepted", "committed", "executed", "replica", "chain", "close", "progress", "slots", "value"],
   commit: ["fast", "slow", "nop"],
+  "short commit": ["acknowledged", "payload missing"],
   rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command"],
   snapshot: ["page", "partial page", "changes", "partial changes", "record lost", "record lost without a digest", "restarted"],
   payload: ["of one request", "of several", "with an idempotency key"],
@@ -100,6 +101,8 @@ export function createCoverage(): Coverage {
       if (reply.kind === "snapshotRecords") count("snapshot", reply.cursor === null ? "page" : "partial page");
       if (reply.kind === "snapshotChangesOk" && reply.changes.length > 0)
         count("snapshot", reply.executed === null ? "partial changes" : "changes");
+      if (request.kind === "shortCommit" && reply.kind === "ok") count("short commit", "acknowledged");
+      if (reply.kind === "payloadMissing") count("short commit", "payload missing");
       if (request.kind !== "recover") return;
       if (reply.kind === "committed") {
         const round = roundOf(request.id, request.ballot);
@@ -128,6 +131,14 @@ export function createCoverage(): Coverage {
 
 export function addCounts(total: Map<string, number>, counts: Counts): void {
   for (const [name, times] of counts) total.set(name, (total.get(name) ?? 0) + times);
+}
+
+/** The events that nearly every run should reach. A total would hide that a few runs have all of them. */
+const PER_RUN = ["short commit: acknowledged", "short commit: payload missing"];
+
+/** Those events of `PER_RUN` that this run reached. */
+export function reachedInRun(counts: Counts): readonly string[] {
+  return PER_RUN.filter((name) => counts.has(name));
 }
 
 /** One line per group, followed by the events that were never reached. */

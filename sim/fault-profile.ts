@@ -20,6 +20,8 @@ export type FaultProfile = {
   readonly storeSlow: number;
   /** Per snapshot page: a record is dropped, at most once per learner. This is outside the fault model, and tests the digest checks. */
   readonly snapshotLoss: number;
+  /** Per PreAccept, in addition to `loss`. So even a run without other losses has voters that lack the payload of a short Commit. */
+  readonly preAcceptLoss: number;
   /** A snapshot ends without its source's digest, as from an older build. Only the check at the end of the epoch can then find a loss. */
   readonly omitsDigest: boolean;
 };
@@ -35,6 +37,7 @@ export const CALM: FaultProfile = {
   storeMs: 0,
   storeSlow: 0,
   snapshotLoss: 0,
+  preAcceptLoss: 0,
   omitsDigest: false,
 };
 
@@ -55,6 +58,7 @@ export function drawFaultProfile(rng: Rng): FaultProfile {
     storeMs: rng.pick([0, 0, 0, 0.5, 3]),
     storeSlow: rng.pick([0, 0, 0.0005]),
     snapshotLoss: rng.pick([0, 0, 0.5]),
+    preAcceptLoss: 0.03,
     omitsDigest: false,
   };
 }

@@ -7,7 +7,7 @@
  *   --leases       adds lease holders to every run, not to four in five
  */
 import { readOptions } from "../scripts/options.mjs";
-import { addCounts, formatCoverage } from "./coverage.ts";
+import { addCounts, formatCoverage, reachedInRun } from "./coverage.ts";
 import { formatFailure, replayCommand } from "./failure-report.ts";
 import { runSeed } from "./run.ts";
 
@@ -34,6 +34,7 @@ const startMs = performance.now();
 const failed: string[] = [];
 const undecided: string[] = [];
 const coverage = new Map<string, number>();
+const seedsWith = new Map<string, number>();
 let [virtualMs, operations, events] = [0, 0, 0];
 for (let seed = from; seed < from + count; seed++) {
   const result = await runSeed({ seed, ...fixed, keepsLines: values.trace });
@@ -41,6 +42,7 @@ for (let seed = from; seed < from + count; seed++) {
   operations += result.history.length;
   events += result.events;
   addCounts(coverage, result.coverage);
+  for (const name of reachedInRun(result.coverage)) seedsWith.set(name, (seedsWith.get(name) ?? 0) + 1);
   if (result.undecided !== null) undecided.push(replayCommand({ seed, ...fixed }));
   if (result.violation !== null) {
     failed.push(replayCommand({ seed, ...fixed }));
@@ -61,6 +63,7 @@ console.log(
   `${count} seeds from ${from}: ${operations} operations, ${events} events, ${(virtualMs / 1000).toFixed(0)} simulated seconds, ${rate()}`,
 );
 console.log(formatCoverage(coverage));
+for (const [name, seeds] of seedsWith) console.log(`  ${seeds} of ${count} seeds reached "${name}"`);
 if (undecided.length > 0)
   console.log(
     `the linearizability check was undecided for ${undecided.length} seeds; every other invariant was checked:\n${undecided.join("\n")}`,

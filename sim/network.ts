@@ -93,7 +93,9 @@ export function createNetwork(deps: NetworkDeps): Network {
   /** Delivers the request once, to a random server of the destination. */
   function deliver(call: Call, envelope: RequestEnvelope): void {
     const { from, to, request } = call;
-    if (!passes(from.datacenter, to, deps.faultProfile().loss)) return world.coverage.count("message", "lost");
+    const { loss, preAcceptLoss } = deps.faultProfile();
+    if (!passes(from.datacenter, to, request.kind === "preAccept" ? loss + preAcceptLoss : loss))
+      return world.coverage.count("message", "lost");
     const bytes = () => encodeRequest(LATEST_VERSION, envelope).length;
     carry(call, from.datacenter, to, bytes, () => {
       const servers = running(to);

@@ -19,6 +19,8 @@ const LIMITS = {
   leftBehindMs: 200,
   /** A run has only a few hundred operations to lag behind. */
   lagMax: 30,
+  /** With the server's limit, hardly any payload would be large enough for a short Commit. */
+  shortCommitBytesMin: 0,
 } as const;
 
 /** In runs with skipped hours, one hour of idempotency records is closed per second. Purge days need the newest closed hour too. */
@@ -31,6 +33,10 @@ const PAGES = [
   ...(["progressPageMax", "neverUsedMax", "planAheadMax", "batchEntriesMax"] as const),
 ];
 const PAGE_CHANCE = 0.1;
+
+/** In some runs the smallest payloads keep the whole Commit, so that both forms occur together. */
+const MIXED_COMMITS = { shortCommitBytesMin: 48 } as const;
+const MIXED_COMMITS_CHANCE = 0.25;
 
 /** In low-bandwidth runs, values have kilobytes instead of a megabyte, so the size limits are divided by this factor. */
 const SMALL = 256;
@@ -53,6 +59,7 @@ export function tune(
   const pages = rng === null ? [] : PAGES.filter(() => rng.chance(PAGE_CHANCE)).map((name) => [name, rng.between(3, 12)]);
   const sizes = isLowBandwidth ? SIZES.map((name) => [name, limits[name] / SMALL]) : [];
   Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, daysPass ? DAILY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
+  if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
   // Stack traces of rejected requests are never read, and capturing them takes a tenth of the time.
   if (!keepsStacks) Error.stackTraceLimit = 0;
   return () => {

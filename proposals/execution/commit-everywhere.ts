@@ -8,6 +8,7 @@ import { busyMs } from "../core/batch-delay.ts";
 import { type Context, replicationPeers, suspected } from "../core/context.ts";
 import { timeFor } from "../core/quorum-call.ts";
 import type { PeerRequestOptions } from "../ports.ts";
+import { type ShortCommit, shortCommitOf, takesShortCommit } from "./short-commit.ts";
 
 export function commitEverywhere(ctx: Context, instance: CommittedInstance): void {
   // Without explicit dependencies, no client is known to wait for this commit. So it may be delayed as long as the next pre-accept, to
@@ -21,7 +22,25 @@ export function commitEverywhere(ctx: Context, instance: CommittedInstance): voi
     mayWaitMs,
     ...(traces === undefined ? {} : { traces }),
   };
-  for (const to of replicationPeers(ctx)) void commitAt(ctx, to, instance, options);
+  const short = shortCommitOf(ctx, instance);
+  for (const to of replicationPeers(ctx)) {
+    if (short !== null && takesShortCommit(ctx, to, instance.epoch)) void commitShortAt(ctx, to, short, instance, options);
+    else void commitAt(ctx, to, instance, options);
+  }
+}
+
+/** PROPOSAL 51b: unless the voter acknowledges the short Commit, the whole one follows without delay. */
+async function commitShortAt(
+  ctx: Context,
+  to: ReplicaId,
+  short: ShortCommit,
+  instance: CommittedInstance,
+  options: PeerRequestOptions,
+): Promise<void> {
+  const response = await ctx.peers.request(to, short, options).catch(() => null);
+  const isAcknowledged = response !== null && ctx.health.recordReply(to, response, null) && response.reply.kind === "ok";
+  ctx.meter.count("epoxy_short_commits_total", { outcome: isAcknowledged ? "acknowledged" : "failed" });
+  if (!isAcknowledged && !suspected(ctx, to)) await commitAt(ctx, to, instance, { ...options, mayWaitMs: 0 });
 }
 
 async function commitAt(ctx: Context, to: ReplicaId, instance: CommittedInstance, options: PeerRequestOptions): Promise<void> {

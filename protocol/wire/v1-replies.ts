@@ -22,6 +22,8 @@ type AcceptorWire = Extract<v1.Reply, { tag: AcceptorTag }>;
 
 export function replyFromV1(reply: v1.Reply): PeerReply {
   switch (reply.tag) {
+    case "PayloadMissing":
+      return { kind: "payloadMissing" };
     case "ReadIndexOk":
       return { kind: "readIndexOk", ...reply.val };
     case "SyncOk":
@@ -110,6 +112,8 @@ function recoverOkFromV1(reply: v1.RecoverOk): AcceptorReply {
 
 export function replyToV1(reply: PeerReply): v1.Reply {
   switch (reply.kind) {
+    case "payloadMissing":
+      return { tag: "PayloadMissing", val: null };
     case "readIndexOk":
       return { tag: "ReadIndexOk", val: reply };
     case "syncOk":

@@ -20,6 +20,10 @@ export function requestFromV1(request: v1.Request): PeerRequest {
       const { epoch, id, value, deps } = request.val;
       return { kind: "commit", epoch, id, value: valueFromWire(value), deps };
     }
+    case "ShortCommit": {
+      const { epoch, id, payloadHash, deps } = request.val;
+      return { kind: "shortCommit", epoch, id, payloadHash, deps };
+    }
     case "Recover":
       return { kind: "recover", ...request.val };
     case "Validate": {
@@ -47,6 +51,7 @@ type DataTag =
   | "PreAccept"
   | "Accept"
   | "Commit"
+  | "ShortCommit"
   | "Recover"
   | "Validate"
   | "Waiting"
@@ -105,6 +110,8 @@ export function requestToV1(request: PeerRequest): v1.Request {
       const { epoch, id, value, deps } = request;
       return { tag: "Commit", val: { epoch, id, value: valueToWire(value), deps } };
     }
+    case "shortCommit":
+      return { tag: "ShortCommit", val: request };
     case "recover":
       return { tag: "Recover", val: request };
     case "validate": {
@@ -132,6 +139,7 @@ type DataKind =
   | "preAccept"
   | "accept"
   | "commit"
+  | "shortCommit"
   | "recover"
   | "validate"
   | "waiting"

@@ -6,7 +6,8 @@ import { assert } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
 import { fixedLimits } from "../limits.ts";
 import type { Entry, Payload, Value } from "../types.ts";
-import type * as v1 from "./generated/v1.ts";
+import { encodeWith } from "./bare.ts";
+import * as v1 from "./generated/v1.ts";
 
 export function valueFromWire(value: v1.Value): Value {
   return value.tag === "Nop" ? "nop" : payloadFromWire(value.val);
@@ -26,6 +27,11 @@ export function payloadToWire(payload: Payload): v1.Payload {
   const wrong = faultOf(payload);
   assert(wrong === null, `encode: ${wrong}`);
   return payload;
+}
+
+/** The bytes that a short Commit hashes. The encoding is canonical, so equal payloads have equal bytes at every replica. */
+export function encodePayload(payload: Payload): Uint8Array {
+  return encodeWith(v1.writePayload, payloadToWire(payload));
 }
 
 function faultOf({ entries }: Payload): string | null {

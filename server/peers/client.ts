@@ -194,7 +194,8 @@ function send(deps: HttpPeersDeps, link: PeerConnection, request: PeerRequest, o
       link.pending.delete(pending);
       cancelTimer();
       signal?.removeEventListener("abort", abort);
-      deps.meter.count("epoxy_peer_requests_total", { kind: request.kind, outcome });
+      // Both forms of a commit share a label, so that a query for commits counts them all.
+      deps.meter.count("epoxy_peer_requests_total", { kind: request.kind === "shortCommit" ? "commit" : request.kind, outcome });
     };
     const pending: Pending = {
       request,

@@ -37,6 +37,8 @@ export function requestWeight(request: PeerRequest): number {
     case "accept":
     case "commit":
       return FIXED + valueWeight(request.value) + depsWeight(request.deps);
+    case "shortCommit":
+      return FIXED + depsWeight(request.deps);
     case "recover":
       // Its reply carries the payload up to twice, and replies share a message too.
       return fixedLimits.valueBytesMax;

@@ -76,6 +76,11 @@ export const METRICS = {
   },
   epoxy_stale_epoch_total: { type: "counter", help: "Requests refused because they belong to an older epoch.", labels: [] },
   epoxy_peer_requests_total: { type: "counter", help: "Requests to peers, by kind and outcome.", labels: ["kind", "outcome"] },
+  epoxy_short_commits_total: {
+    type: "counter",
+    help: "Commits sent without their payload, by outcome. After a failed one, a reachable peer is sent the whole commit.",
+    labels: ["outcome"],
+  },
   epoxy_peer_envelopes_total: {
     type: "counter",
     help: "Messages sent to peers. Each has one or more requests.",

@@ -4,6 +4,7 @@ import { lists } from "./lists.ts";
 import type { Mutant } from "./mutant.ts";
 import { section7 } from "./section-7.ts";
 import { section10 } from "./section-10.ts";
+import { shortCommits } from "./short-commits.ts";
 import { tombstones } from "./tombstones.ts";
 
-export const mutants: readonly Mutant[] = [...section7, ...section10, ...lists, ...leases, ...keys, ...tombstones];
+export const mutants: readonly Mutant[] = [...section7, ...section10, ...lists, ...shortCommits, ...leases, ...keys, ...tombstones];

@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { submit } from "../../protocol/acceptor.ts";
 import { makeLink, verifyLinks } from "../../protocol/chain.ts";
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
-import { FIRST_PURGING_FORMAT, formatOf, newestAfter, purgesTombstones } from "../../protocol/format.ts";
+import { defaultFormats, formatOf, newestAfter, purgesTombstones } from "../../protocol/format.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import { overlay } from "../../protocol/overlay.ts";
@@ -41,14 +41,14 @@ function keyAfter(first: KeyState | null, ...all: readonly (readonly [Command, n
 describe("the epoch", () => {
   const next = (previous: ChainLink, format?: number) =>
     makeLink({ previous, voters: previous.voters, settled: previous.settled, members: noMembers, format }, hash);
-  const formats = { newest: FIRST_PURGING_FORMAT };
+  const formats = defaultFormats;
   const begin = () => next(first, newestAfter(first, formats, true));
   const sent = ({ format: _, ...link }: ChainLink): ChainLink => link;
 
   test("step 1: says in its link whether it purges, and all later ones do too", () => {
     const forgetting = begin();
     assert.deepEqual([first, forgetting, next(forgetting)].map(purgesTombstones), [false, true, true]);
-    assert.deepEqual([forgetting, next(forgetting)].map(formatOf), [FIRST_PURGING_FORMAT, FIRST_PURGING_FORMAT]);
+    assert.deepEqual([forgetting, next(forgetting)].map(formatOf), [formats.newest, formats.newest]);
     assert.throws(() => next(forgetting, newestAfter(first, formats)), { name: "InvariantViolation" });
     assert.deepEqual(verifyLinks([first], [sent(forgetting)], hash, formats), { kind: "ok", chain: [first, forgetting] });
   });

@@ -60,7 +60,11 @@ const examples: Example[] = [
   requestOf("of a newcomer, empty", learnerHeader, []),
   ...requests.map((request) => requestOf(request.kind, requestHeader, [request])),
   ...replies.map((reply) => replyOf(reply.kind, [reply])),
-  replyOf("of every kind", replies),
+  // The kinds of the first release, since a published vector never changes.
+  replyOf(
+    "of every kind",
+    replies.filter(({ kind }) => kind !== "payloadMissing"),
+  ),
   requestOf("with leases", requestHeader, [leaseRequest]),
   replyOf("with leases", leaseReplies),
   requestOf("with lists of versions", requestHeader, [listedRequest]),

@@ -7,6 +7,7 @@
  *   --trace        prints the simulator's trace of each run
  */
 import { readOptions } from "../../scripts/options.mjs";
+import { reachedInRun } from "../../sim/coverage.ts";
 import { startTortureCluster } from "../torture/cluster.ts";
 import { type StoreKind, storeKinds } from "../torture/stores.ts";
 import { runOnProcesses } from "./processes/run.ts";
@@ -59,7 +60,10 @@ function storesOf(option: string | undefined): StoreKind[] {
 }
 
 async function simulate(seed: number): Promise<string[]> {
-  const { violation, trace } = await (values.memory ? runMemorySeed : runStackSeed)(seed, tally.count, { keepsLines: values.trace });
+  const { violation, trace, coverage } = await (values.memory ? runMemorySeed : runStackSeed)(seed, tally.count, {
+    keepsLines: values.trace,
+  });
+  for (const name of reachedInRun(coverage.counts())) tally.count(`runs with ${name}`);
   if (values.trace) console.log(trace.about([], Number.POSITIVE_INFINITY).join("\n"));
   return violation === null ? [] : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];
 }

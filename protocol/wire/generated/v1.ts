@@ -2826,6 +2826,32 @@ export function writeSnapshotChanges(bc: bare.ByteCursor, x: SnapshotChanges): v
     writeText(bc, x.after)
 }
 
+/**
+ * A Commit whose value is the payload with this hash: the SHA-256 of its bytes as a Payload. The reply is Done or PayloadMissing.
+ */
+export type ShortCommit = {
+    readonly epoch: Epoch
+    readonly id: InstanceId
+    readonly payloadHash: Hex32
+    readonly deps: Deps
+}
+
+export function readShortCommit(bc: bare.ByteCursor): ShortCommit {
+    return {
+        epoch: readEpoch(bc),
+        id: readInstanceId(bc),
+        payloadHash: readHex32(bc),
+        deps: readDeps(bc),
+    }
+}
+
+export function writeShortCommit(bc: bare.ByteCursor, x: ShortCommit): void {
+    writeEpoch(bc, x.epoch)
+    writeInstanceId(bc, x.id)
+    writeHex32(bc, x.payloadHash)
+    writeDeps(bc, x.deps)
+}
+
 export type Request =
     | { readonly tag: "PreAccept"; readonly val: PreAccept }
     | { readonly tag: "Accept"; readonly val: Accept }
@@ -2849,6 +2875,7 @@ export type Request =
     | { readonly tag: "CloseAccept"; readonly val: CloseAccept }
     | { readonly tag: "SnapshotPage"; readonly val: SnapshotPage }
     | { readonly tag: "SnapshotChanges"; readonly val: SnapshotChanges }
+    | { readonly tag: "ShortCommit"; readonly val: ShortCommit }
 
 export function readRequest(bc: bare.ByteCursor): Request {
     const offset = bc.offset
@@ -2898,6 +2925,8 @@ export function readRequest(bc: bare.ByteCursor): Request {
             return { tag: "SnapshotPage", val: readSnapshotPage(bc) }
         case 21:
             return { tag: "SnapshotChanges", val: readSnapshotChanges(bc) }
+        case 22:
+            return { tag: "ShortCommit", val: readShortCommit(bc) }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -3014,6 +3043,11 @@ export function writeRequest(bc: bare.ByteCursor, x: Request): void {
         case "SnapshotChanges": {
             bare.writeU8(bc, 21)
             writeSnapshotChanges(bc, x.val)
+            break
+        }
+        case "ShortCommit": {
+            bare.writeU8(bc, 22)
+            writeShortCommit(bc, x.val)
             break
         }
     }
@@ -3689,6 +3723,11 @@ export function writeNotedKvValue(bc: bare.ByteCursor, x: NotedKvValue): void {
     bare.writeUintSafe(bc, x.note)
 }
 
+/**
+ * The receiver has no payload with that hash for the instance, and wrote nothing.
+ */
+export type PayloadMissing = null
+
 export type Reply =
     | { readonly tag: "PreAcceptOk"; readonly val: PreAcceptOk }
     | { readonly tag: "AcceptOk"; readonly val: AcceptOk }
@@ -3717,6 +3756,7 @@ export type Reply =
     | { readonly tag: "Refused"; readonly val: Refused }
     | { readonly tag: "LeasedKvValue"; readonly val: LeasedKvValue }
     | { readonly tag: "NotedKvValue"; readonly val: NotedKvValue }
+    | { readonly tag: "PayloadMissing"; readonly val: PayloadMissing }
 
 export function readReply(bc: bare.ByteCursor): Reply {
     const offset = bc.offset
@@ -3776,6 +3816,8 @@ export function readReply(bc: bare.ByteCursor): Reply {
             return { tag: "LeasedKvValue", val: readLeasedKvValue(bc) }
         case 26:
             return { tag: "NotedKvValue", val: readNotedKvValue(bc) }
+        case 27:
+            return { tag: "PayloadMissing", val: null }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -3916,6 +3958,10 @@ export function writeReply(bc: bare.ByteCursor, x: Reply): void {
         case "NotedKvValue": {
             bare.writeU8(bc, 26)
             writeNotedKvValue(bc, x.val)
+            break
+        }
+        case "PayloadMissing": {
+            bare.writeU8(bc, 27)
             break
         }
     }

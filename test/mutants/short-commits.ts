@@ -1,0 +1,55 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+const FILE = "proposals/execution/short-commit.ts";
+
+/** spec/PROPOSAL.md steps 25b and 51b. */
+export const shortCommits: readonly Mutant[] = [
+  mutant(
+    7,
+    "a short Commit's hash is not compared",
+    FILE,
+    " && hashOf(value) === hash",
+    "",
+    "proposals/short-commit: does not commit another payload",
+  ),
+  mutant(
+    7,
+    "a short Commit is sent in an older format",
+    FILE,
+    "< FIRST_SHORT_COMMIT_FORMAT",
+    "< 1",
+    "proposals/short-commit: before the upgrade from format 5",
+  ),
+  mutant(
+    7,
+    "a short Commit is sent to a learner",
+    FILE,
+    "isVoter && hasEntered",
+    "hasEntered",
+    "proposals/short-commit: a learner the whole one",
+  ),
+  mutant(
+    7,
+    "a short Commit is sent to a voter in an older epoch",
+    FILE,
+    "isVoter && hasEntered",
+    "isVoter",
+    "proposals/short-commit: has not entered the epoch",
+  ),
+  mutant(
+    7,
+    "a short Commit trusts a cached absence",
+    FILE,
+    " ?? ctx.store.transact((tx) => payloadIn(getInstance(tx, id), payloadHash))",
+    "",
+    "proposals/short-commit: another server wrote",
+  ),
+  mutant(
+    7,
+    "no whole Commit follows a missing payload",
+    "proposals/execution/commit-everywhere.ts",
+    ' && response.reply.kind === "ok"',
+    "",
+    "proposals/short-commit: missed the PreAccept",
+  ),
+];
