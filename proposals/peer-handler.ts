@@ -16,6 +16,7 @@ import type {
   RequestHeader,
 } from "../protocol/messages.ts";
 import type { Frontier, InstanceId, ReplicaId } from "../protocol/types.ts";
+import { impliedCommit } from "../protocol/voter-commit.ts";
 import type { Sender } from "./api.ts";
 import { learnChain } from "./core/chain.ts";
 import { allOpen, applyWrites, type Context } from "./core/context.ts";
@@ -222,21 +223,32 @@ function noVote(ctx: Context): PeerReply {
   return { kind: "refused", code: "notReady", message: ctx.votingGuard.suspension() ?? "this replica does not vote" };
 }
 
-type AcceptorStep = { readonly reply: AcceptorReply; readonly commits: boolean; readonly executed: Executed | null };
+type AcceptorStep = {
+  readonly reply: AcceptorReply;
+  readonly commits: boolean;
+  readonly executed: Executed | null;
+  readonly implied: PeerRequestOf<"commit"> | null;
+};
 
 /** Runs a step of the acceptor. A commit is also executed in the same transaction, if possible. */
 export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Promise<AcceptorReply> {
   const executeIt = executeInFewRuns(ctx, request.id);
-  const { reply, commits, executed } = await ctx.store.transact((tx): AcceptorStep => {
+  const { reply, commits, executed, implied } = await ctx.store.transact((tx): AcceptorStep => {
     if ("payload" in request) tx.need(() => touchedBy(request.id, request.payload));
     else if ("value" in request) tx.need(() => touchedBy(request.id, request.value));
     const step = stepAcceptor(tx, request, ctx.limits);
     applyWrites(tx, step.writes);
     const commits = request.kind === "commit" && step.writes.length > 0;
-    return { reply: step.reply, commits, executed: commits ? executeIt(tx) : null };
+    return {
+      reply: step.reply,
+      commits,
+      executed: commits ? executeIt(tx) : null,
+      implied: impliedCommit(tx, request, step.reply, ctx.limits),
+    };
   });
   // The sender of a commit does not wait for what follows it.
   if (commits) void followCommit(ctx, request.id, executed);
+  if (implied !== null) void commitAccepted(ctx, implied);
   if (reply.kind === "staleEpoch") ctx.meter.count("epoxy_stale_epoch_total");
   return reply;
 }
@@ -246,6 +258,16 @@ async function handleShortCommit(ctx: Context, request: ShortCommit): Promise<Pe
   const { epoch, id, deps } = request;
   const value = await payloadOf(ctx, request);
   return value === null ? { kind: "payloadMissing" } : handleAcceptor(ctx, { kind: "commit", epoch, id, value, deps });
+}
+
+/** PROPOSAL 24a. The reply to the owner does not wait for this transaction. */
+async function commitAccepted(ctx: Context, commit: PeerRequestOf<"commit">): Promise<void> {
+  try {
+    await handleAcceptor(ctx, commit);
+  } catch (error) {
+    ctx.fatal(error);
+    about(ctx.log, { instance: commit.id }).debug({ error: String(error) }, "commit failed; waiting for the Commit");
+  }
 }
 
 async function followCommit(ctx: Context, id: InstanceId, executed: Executed | null): Promise<void> {

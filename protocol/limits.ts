@@ -128,6 +128,8 @@ export const defaultLimits = Object.freeze({
   commitWaitMs: 5,
   /** A smaller payload is sent again with its commit. Its hash would save too little to risk a second round trip (decision 0030). */
   shortCommitBytesMin: 1024,
+  /** 1: a voter commits what it accepts (PROPOSAL 24a and 51c). With 0, a simulated replica stands in for a build without these steps. */
+  voterCommits: 1,
   pageEntriesMax: 500,
   pageBytesMax: 4 * 1024 * 1024,
   /** How often a process polls the store for outcomes that its clients wait for. Another process may have executed them. */

@@ -25,7 +25,8 @@ const GROUPS = {
   "died after": ["initial", "preaccepted", "accepted", "committed", "executed", "replica", "chain", "close", "progress", "slots", "value"],
   commit: ["fast", "slow", "nop"],
   "short commit": ["acknowledged", "payload missing"],
-  rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command"],
+  rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command", "24a"],
+  build: ["without 24a"],
   snapshot: ["page", "partial page", "changes", "partial changes", "record lost", "record lost without a digest", "restarted"],
   payload: ["of one request", "of several", "with an idempotency key"],
   "idempotency key": ["retried", "several instances", "lapsed", "record", "record dropped", "names its hour", "hour over"],
@@ -134,11 +135,12 @@ export function addCounts(total: Map<string, number>, counts: Counts): void {
 }
 
 /** The events that nearly every run should reach. A total would hide that a few runs have all of them. */
-const PER_RUN = ["short commit: acknowledged", "short commit: payload missing"];
+const PER_RUN = ["rule: 24a", "short commit: acknowledged", "short commit: payload missing"];
 
-/** Those events of `PER_RUN` that this run reached. */
+/** Those events of `PER_RUN` that this run reached, and "all of these" if none is missing. */
 export function reachedInRun(counts: Counts): readonly string[] {
-  return PER_RUN.filter((name) => counts.has(name));
+  const reached = PER_RUN.filter((name) => counts.has(name));
+  return reached.length === PER_RUN.length ? [...reached, "all of these"] : reached;
 }
 
 /** One line per group, followed by the events that were never reached. */

@@ -6,6 +6,7 @@ import { createReplica } from "../proposals/replica.ts";
 import { createMemoryDisk, type MemoryDisk, type MemoryStore, type OperationOutcome, openMemoryStore } from "../proposals/store/memory.ts";
 import type { RecordCodec } from "../proposals/store/record-codec.ts";
 import { sleepBy } from "../proposals/timers.ts";
+import type { Limits } from "../protocol/limits.ts";
 import type { FaultProfile } from "./fault-profile.ts";
 import type { Rng } from "./random.ts";
 import { short } from "./trace.ts";
@@ -127,7 +128,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     },
   });
   const ports: Ports = {
-    limits,
+    limits: limitsOf(world, name),
     formats,
     store,
     peers: deps.peers(() => process),
@@ -153,6 +154,14 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
   world.trace.mix("open", datacenter.number, datacenter.opened);
   world.trace.line([], () => `process ${name} starts`);
   return process;
+}
+
+/** In some runs, some processes stand in for a build without PROPOSAL 24a and 51c. A restart may change the build, as an upgrade does. */
+function limitsOf(world: World, name: string): Limits {
+  if (!world.rng.fork(`build of ${name}`).chance(world.olderShare)) return world.limits;
+  world.coverage.count("build", "without 24a");
+  // Inherited rather than copied, because the world's limits change during a run.
+  return Object.create(world.limits, { voterCommits: { value: 0 } });
 }
 
 function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: SimDatacenter, process: () => Process, rng: Rng): Clock {

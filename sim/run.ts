@@ -86,6 +86,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const { schedule, rng, trace } = world;
   const replicas = options.replicas ?? rng.pick([3, 3, 4, 5, 5, 7]);
   const plan = drawPlan(rng, options);
+  world.olderShare = rng.fork("builds").pick([0, 0, 0, 0.4]);
   const history: Operation[] = [];
   const observer = createObserver(world);
   const cluster = createCluster(world, { replicas, ...plan, watch: observer });

@@ -26,6 +26,8 @@ export type World = {
   /** Shared by all processes, so a change takes effect in all of them at once. */
   readonly limits: MutableLimits;
   readonly formats: { newest: number };
+  /** The probability that a new process stands in for an older build (sim/datacenter.ts). */
+  olderShare: number;
   /** The skipped hours: time that passed on all clocks while no events ran. */
   passedMs: number;
   /** The virtual time at which hours last passed. */
@@ -46,6 +48,7 @@ export function createWorld(seed: string, { keepsLines = false, limits }: WorldO
     coverage: createCoverage(),
     limits: createLimits(limits),
     formats: { ...defaultFormats },
+    olderShare: 0,
     passedMs: 0,
     hoursPassedAtMs: Number.NEGATIVE_INFINITY,
     violation: null,

@@ -2,6 +2,7 @@
 import { ownCommit } from "../../protocol/acceptor.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { CommitPath, Deps, Epoch, InstanceId, Step, Value } from "../../protocol/types.ts";
+import { votersCommitIn } from "../../protocol/voter-commit.ts";
 import { type Context, take } from "../core/context.ts";
 import type { Transaction } from "../ports.ts";
 import { commitEverywhere } from "./commit-everywhere.ts";
@@ -32,6 +33,12 @@ export async function commitValue(ctx: Context, at: At, value: Value, deps: Deps
 export async function commitLearned(ctx: Context, at: At, value: Value, deps: Deps): Promise<void> {
   const path = "recovered";
   await commitHere(ctx, at, path, (tx) => ownCommit(tx, { id: at.id, epoch: at.epoch, value, deps, path }, ctx.limits));
+}
+
+/** Commits a decision that a voter may have reached by step 24a. That voter sends no Commit, so this replica does (step 51c). */
+export async function commitReported(ctx: Context, at: At, value: Value, deps: Deps, path: CommitPath): Promise<void> {
+  const mayBeUnsent = value !== "nop" && votersCommitIn(ctx.identity.chain, at.epoch, ctx.limits);
+  await (mayBeUnsent ? commitValue(ctx, at, value, deps, path) : commitLearned(ctx, at, value, deps));
 }
 
 type CommitStep = Step<{ readonly kind: "committed"; readonly value: Value; readonly deps: Deps } | { readonly kind: "lost" }>;

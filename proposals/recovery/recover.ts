@@ -12,7 +12,7 @@ import { valueWeight } from "../../protocol/wire/weight.ts";
 import { type Context, take, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies, startQuorumCall } from "../core/quorum-call.ts";
-import { commitLearned, commitValue } from "../execution/commit.ts";
+import { commitReported, commitValue } from "../execution/commit.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
 
 /** How often a waiting recovery sends its Waiting notice again. */
@@ -103,7 +103,7 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<
   };
   const ended = await runRound(ctx, state, round);
   if (ended.kind === "committed") await commitValue(ctx, round, ended.value, ended.deps, "recovered");
-  else if (ended.kind === "known") await commitLearned(ctx, round, ended.value, ended.deps);
+  else if (ended.kind === "known") await commitReported(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.above !== null) state.ballotsSeen.set(id, ended.above);
 }
 

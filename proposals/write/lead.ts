@@ -10,7 +10,7 @@ import { type Context, suspected, take, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
 import { quorumRoundTripMs, roundTripMs } from "../core/round-trips.ts";
-import { commitLearned, commitOwn, commitValue, transactWithRetry } from "../execution/commit.ts";
+import { commitLearned, commitOwn, commitReported, commitValue, transactWithRetry } from "../execution/commit.ts";
 import type { Contention } from "./contention.ts";
 import { fastPathDeadlineMs, isFastPathNear } from "./fast-path.ts";
 
@@ -124,5 +124,7 @@ async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void>
     conclude,
   });
   if (result?.kind === "slow") await commitValue(ctx, own, own.payload, deps, "slow");
-  if (result?.kind === "known") await commitLearned(ctx, own, result.value, result.deps);
+  if (result?.kind !== "known") return;
+  // A voter that has committed by step 24a replies to a retry with this owner's own proposal. No recovery took place then.
+  await commitReported(ctx, own, result.value, result.deps, sameDeps(result.deps, deps) ? "slow" : "recovered");
 }

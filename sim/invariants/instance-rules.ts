@@ -150,6 +150,8 @@ function onCommitted(ledger: Ledger, mirror: Mirror, { id, epoch, value, deps, p
   ledger.decided.set(id, { value, deps, epoch });
   checkChosen(ledger, mirror, { id, epoch, value, deps, path });
   if (value === "nop") return;
+  // Owners and recoveries record a path, and a received Commit is never the first commit.
+  if (path === null) ledger.world.coverage.count("rule", "24a");
   const initial = ledger.initial.get(id);
   if (initial === undefined) return broken(ledger, mirror, "I6", `${name} was committed and nobody ever proposed it`, [id]);
   if (!samePayload(initial.payload, value))

@@ -21,8 +21,14 @@ export type OwnerOutcome = {
   readonly round: Round | null;
   readonly local: Local;
 };
-/** A step of one ballot. */
-export type RoundOutcome = { readonly label: string; readonly facts: Facts; readonly round: Round; readonly local: Local };
+/** A step of one ballot. `isVoterCommit`: it is step 24a. */
+export type RoundOutcome = {
+  readonly label: string;
+  readonly facts: Facts;
+  readonly round: Round;
+  readonly local: Local;
+  readonly isVoterCommit?: true;
+};
 
 /** The reply of a replica with this stored state. */
 export function deliver(setup: Setup, request: AcceptorRequest, local: Local): { reply: AcceptorReply; local: Local; label: string } {

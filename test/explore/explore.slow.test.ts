@@ -20,6 +20,8 @@ describe("no interleaving breaks an invariant", () => {
       for (const each of report.met) met.add(each);
       assert.equal(report.violation, null, linesOf(report).join("\n"));
       if (isSmall) assert.ok(report.exhausted);
+      // A single command never takes the slow path.
+      if (isSmall) assert.equal(report.voterCommits > 0, bound.n === 3 && bound.commands.length > 1, "whether step 24a applied");
     });
   }
 

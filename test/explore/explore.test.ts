@@ -19,6 +19,7 @@ describe("no interleaving breaks an invariant", () => {
       const report = explore(bound, { statesMax: 3_000, secondsMax });
       assert.equal(report.violation, null, linesOf(report).join("\n"));
       assert.equal(report.exhausted, exhausted);
+      assert.equal(report.voterCommits > 0, bound.commands.length > 1, "step 24a applies once two commands conflict");
     });
   }
 });

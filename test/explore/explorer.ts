@@ -16,6 +16,8 @@ export type Report = {
   /** Every state of the bound was visited. */
   readonly exhausted: boolean;
   readonly met: readonly string[];
+  /** The number of distinct steps in which a voter committed by step 24a. */
+  readonly voterCommits: number;
   readonly violation: { readonly message: string; readonly schedule: readonly string[] } | null;
 };
 
@@ -40,6 +42,7 @@ export function explore(
     seconds: seconds(),
     exhausted,
     met: world.met(),
+    voterCommits: world.voterCommits(),
     violation,
   });
   for (; head < states.count(); head++) {

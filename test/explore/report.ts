@@ -2,8 +2,8 @@ import type { Report } from "./explorer.ts";
 import type { Walks } from "./walks.ts";
 
 /** One line, and a schedule below it where an invariant is broken. */
-export function linesOf({ bound, states, transitions, depth, seconds, exhausted, violation }: Report): string[] {
-  const numbers = `${states} states, ${transitions} transitions, depth ${depth}, ${seconds.toFixed(1)} s`;
+export function linesOf({ bound, states, transitions, depth, voterCommits, seconds, exhausted, violation }: Report): string[] {
+  const numbers = `${states} states, ${transitions} transitions, depth ${depth}, ${voterCommits} commits by step 24a, ${seconds.toFixed(1)} s`;
   if (violation !== null) return [`${bound.name}: ${numbers}: ${violation.message}`, ...numbered(violation.schedule)];
   return [`${bound.name}: ${numbers}, ${exhausted ? "exhausted" : `NOT exhausted: only up to ${depth} steps`}`];
 }

@@ -5,6 +5,7 @@ import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorReply } from "../../protocol/messages.ts";
 import { concludeRecover } from "../../protocol/recovery.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
+import { impliedCommit } from "../../protocol/voter-commit.ts";
 import { deliver, type RoundOutcome, watched } from "./actions.ts";
 import { checkCommit, checkProposal, checkStep, same, Violation } from "./checks.ts";
 import { concludeLater } from "./conclusions.ts";
@@ -18,7 +19,7 @@ type Place = { readonly setup: Setup; readonly instance: Instance; readonly fact
 export function roundOutcomes(setup: Setup, facts: Facts, round: Round, local: Local): RoundOutcome[] {
   const instance = setup.instances[facts.instance] as Instance;
   const place = { setup, instance, facts, round, local };
-  const found = [...deliveries(place), ...(round.ballot.replica === local.self ? conclusions(place) : [])];
+  const found = [...deliveries(place), ...voterCommits(place), ...(round.ballot.replica === local.self ? conclusions(place) : [])];
   for (const outcome of found) checkStep(setup, instance, facts, local, outcome.local);
   return found;
 }
@@ -32,6 +33,24 @@ function deliveries({ setup, instance, facts, round, local }: Place): RoundOutco
     if (after !== local || received !== round) found.push({ label, facts, round: received, local: after });
   }
   return found;
+}
+
+/**
+ * Step 24a, at any time after the voter's OK, so that other steps can come between its two transactions. Once the round is done, its
+ * Commit has the same effect.
+ */
+function voterCommits({ setup, instance, facts, round, local }: Place): RoundOutcome[] {
+  const { ballot, stage } = round;
+  if (stage.kind !== "proposed" || stage.oks[local.self - 1] !== true) return [];
+  const { id } = instance;
+  const accept = { kind: "accept", epoch: EPOCH, id, ballot, ...stage.chosen } as const;
+  const commit = impliedCommit(viewOf(setup, local), accept, { kind: "acceptOk", id, ballot }, limits);
+  if (commit === null) return [];
+  const chosen = { value: commit.value, deps: commit.deps };
+  checkCommit(facts, chosen);
+  const after = deliver(setup, commit, local).local;
+  const label = `${local.self} commits ${instanceName(id)}, which it accepted`;
+  return after === local ? [] : [{ label, facts: { ...facts, commit: chosen }, round, local: after, isVoterCommit: true }];
 }
 
 /** Records a reply for the coordinator. Returns the round unchanged if the reply cannot matter. */

@@ -35,6 +35,8 @@ export type World = {
   network(id: number): Network;
   /** The outcomes that were reached, which shows that an exploration without violations covered them. */
   met(): readonly string[];
+  /** The number of distinct steps in which a voter committed by step 24a. */
+  voterCommits(): number;
 };
 
 /** A network by the numbers of its parts; rounds ascending by ballot. */
@@ -59,7 +61,8 @@ export function makeWorld(setup: Setup): World {
     networks: interner<Parts>(({ facts, oks, rounds }) => `${facts} ${oks} ${rounds.join(" ")}`),
   };
   const { locals, networks } = tables;
-  const steps = makeSteps(setup, tables);
+  const voterCommits = new Set<RoundOutcome>();
+  const steps = makeSteps(setup, tables, voterCommits);
   const pairs = new Map<number, Int32Array | Violation>();
   const least = makeLeast(setup, tables);
   const asleep = makeAsleep(setup, tables);
@@ -111,6 +114,7 @@ export function makeWorld(setup: Setup): World {
     },
     network,
     met: () => met(tables),
+    voterCommits: () => voterCommits.size,
   };
 }
 
@@ -138,7 +142,7 @@ function distinct(list: readonly Described[]): Described[] {
 }
 
 /** The steps of one replica for one instance, put together from those of the parts. */
-function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Tables) {
+function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Tables, voterCommits: Set<RoundOutcome>) {
   const byOwner = new Map<number, OwnerOutcome[]>();
   const byRound = new Map<number, RoundOutcome[]>();
   const remembered = <T>(memory: Map<number, T>, key: readonly [number, number, number], make: () => T): T => {
@@ -168,6 +172,7 @@ function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Table
     const later = parts.rounds.flatMap((round) =>
       remembered(byRound, [parts.facts, round, local], () => roundOutcomes(setup, known, rounds.valueOf(round), storage)),
     );
+    for (const step of later) if (step.isVoterCommit) voterCommits.add(step);
     const used = parts.rounds.map((round) => rounds.valueOf(round).ballot).filter(({ counter }) => counter > 0);
     for (const step of [...later, ...claims(setup, known, used, storage)]) {
       const next = networks.idOf({ facts: facts.idOf(step.facts), oks: parts.oks, rounds: put(parts.rounds, rounds.idOf(step.round)) });

@@ -48,7 +48,8 @@ test("a Nop is of the epoch that settled it, not of the one in which a recovery 
 });
 
 test("51a: a replica that only learned a decision does not broadcast it", async (t) => {
-  const cluster = await formed(t);
+  // With three voters, step 51c applies instead.
+  const cluster = await formed(t, { datacenters: 5 });
   const reported: InstanceId[] = [];
   cluster.intercept(({ from, to, request }) => {
     if (from === 3 && request.kind === "commit") reported.push(request.id);

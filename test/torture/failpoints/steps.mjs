@@ -10,7 +10,7 @@ export const places = [
   { file: "proposals/core/quorum-call", after: "void sendWithRetries(to);", call: soon('input.request.kind + " sent"') },
   {
     file: "proposals/peer-handler",
-    before: "const { reply, commits, executed } = await",
+    before: "const { reply, commits, executed, implied } = await",
     call: 'epoxyFailpoint(request.kind + " received");',
   },
   {
