@@ -2,6 +2,7 @@
  * The cost of a proposal for three replicas without HTTP and Redis: `node --max-semi-space-size=64 --import tsx test/bench/replicas.ts`.
  */
 import { packBatch } from "../../proposals/store/redis/pack.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
 import { readOptions } from "../../scripts/options.mjs";
 import { createMemoryCluster, set } from "../support/memory-cluster.ts";
 
@@ -13,6 +14,7 @@ const options = readOptions(import.meta.url, {
 const DATACENTERS = [1, 2, 3];
 /** A durable write and the way to it. */
 const STORE_MS = 4;
+const packOptions = { prefix: "", wasSent: false, argumentBytesMax: defaultLimits.redisArgumentBytesMax };
 const value = "v".repeat(64);
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -21,7 +23,7 @@ await cluster.form(DATACENTERS.length);
 for (const number of DATACENTERS) {
   const datacenter = cluster.datacenter(number);
   datacenter.hooks = { latency: async () => void (await pause(STORE_MS)) };
-  datacenter.disk.watch = (transaction) => void packBatch([transaction], "");
+  datacenter.disk.watch = (transaction) => void packBatch({ number: 1, transactions: [transaction] }, packOptions);
 }
 
 let proposals = 0;

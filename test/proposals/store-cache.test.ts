@@ -4,7 +4,6 @@ import type { Transaction } from "../../proposals/ports.ts";
 import { type CacheEntry, createCache, GUESSED_ABSENT } from "../../proposals/store/cache.ts";
 import { afterPrefix, openMember, openMemberId } from "../../proposals/store/keys.ts";
 import { createMemoryDisk, type MemoryStore, openMemoryStore } from "../../proposals/store/memory.ts";
-import { parseOutcome } from "../../proposals/store/redis/pack.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceRecord, Key, Write } from "../../protocol/types.ts";
@@ -143,8 +142,4 @@ test("members of the open set sort as ids do", () => {
 
 test("the end of a prefix", () => {
   assert.deepEqual(["a", "a\xff", "\xff", ""].map(afterPrefix), ["b", "b", null, null]);
-});
-
-test("the script's reply", () => {
-  assert.deepEqual(parseOutcome("7|;0,2;"), { counter: 7, failed: [[], [0, 2], []] });
 });

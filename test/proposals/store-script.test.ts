@@ -1,20 +1,27 @@
 /** compare-and-write.lua and memory.ts are one program written twice: random batches of three processes, put to both. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { Redis } from "ioredis";
-import type { Backend, BatchOutcome, BatchTransaction } from "../../proposals/store/backend.ts";
+import type { Backend, BatchTransaction } from "../../proposals/store/backend.ts";
 import { SETS } from "../../proposals/store/keys.ts";
 import { createMemoryDisk, type MemoryDisk, memoryBackend } from "../../proposals/store/memory.ts";
+import { parseOutcome } from "../../proposals/store/redis/pack.ts";
 import { type Script, scriptsFor } from "../../proposals/store/redis/scripts.ts";
 import { createSender, type Sender } from "../../proposals/store/redis/sender.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
+import { hangTimeoutMs } from "../support/api.ts";
 import { startRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
 
 const PREFIX = "t\xe9st:";
-/** With the prefix they have 26 to 37 bytes: from 32 on, a text is packed in another way. */
-const NAMES = Array.from({ length: 12 }, (_, i) => `v:\xff${i}`.padEnd(21 + i, "."));
+/** With the prefix they have 26 to 37 bytes, or about 384: a string is packed differently from 32 bytes on, and again from 384 on. */
+const NAMES = [
+  ...Array.from({ length: 12 }, (_, i) => `v:\xff${i}`.padEnd(21 + i, ".")),
+  ...[378, 379].map((length) => "v:".padEnd(length, "\0")),
+];
+/** Several records of the conflict index are checked with one command. */
+const INDEX_NAMES = Array.from({ length: 8 }, (_, i) => `x:${i}`);
 const BATCHES = 300;
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -24,12 +31,13 @@ async function openProcess(url: string, storage: MemoryDisk, processId: string):
   const redis = new Redis(url, { enableOfflineQueue: false, lazyConnect: true });
   const sender = createSender({
     redis,
-    script: scriptsFor({ prefix: PREFIX, processId }).compareAndWrite,
+    script: scriptsFor({ prefix: PREFIX, processId, changesMax: storage.changesMax, changesBytesMax: storage.changesBytesMax })
+      .compareAndWrite,
     options: { url, processId, log, prefix: PREFIX },
     limits: defaultLimits,
     checkDurability: async () => [],
   });
-  await sender.open(5_000);
+  await sender.open(hangTimeoutMs);
   const close = () => {
     sender.close();
     redis.disconnect();
@@ -51,11 +59,13 @@ const onlyDigest: BatchTransaction = {
 
 /** Most of its checks hold for the stored state. A few do not, and those after another transaction of the batch may not. */
 function randomTransaction(rng: Rng, storage: MemoryDisk): BatchTransaction {
-  const some = (chance: number) => NAMES.filter(() => rng.chance(chance));
+  const some = (chance: number) =>
+    [...NAMES, ...(rng.chance(0.5) ? INDEX_NAMES : [])].filter((name) => rng.chance(name.startsWith("x:") ? 2.5 * chance : chance));
   const members = (chance: number) => ["0", "1", "2", "3"].filter(() => rng.chance(chance));
   const tag = rng.id().slice(0, 12);
   const now = (name: string) => Buffer.from(storage.records.get(name) ?? []).toString("latin1", 0, 12) || null;
-  const puts = some(0.2).map((name) => ({ name, bytes: Buffer.from(tag + "\xff\0".repeat(rng.between(0, 3)), "latin1") }));
+  const bytesOf = () => Buffer.from(tag + "\xff\0".repeat(rng.pick([0, 1, 3, 10, 185, 186, 2_000])), "latin1");
+  const puts = some(0.2).map((name) => ({ name, bytes: bytesOf() }));
   return {
     checks: some(0.25).map((name) => ({ name, tag: rng.chance(0.1) ? null : rng.chance(0.1) ? tag : now(name) })),
     claims: rng.chance(0.2),
@@ -63,14 +73,32 @@ function randomTransaction(rng: Rng, storage: MemoryDisk): BatchTransaction {
     drops: some(0.15).filter((name) => !puts.some((one) => one.name === name)),
     open: { adds: members(0.3), drops: members(0.1), upTo: rng.chance(0.1) ? [{ from: "1", to: "2" }] : [] },
     state: { adds: rng.chance(0.5) ? [`new ${rng.id()}`] : [], drops: storage.state.filter(() => rng.chance(0.05)) },
-    appends: rng.chance(0.3) ? [Buffer.from(tag)] : [],
-    digestDelta: BigInt(`0x${rng.id()}`),
+    appends: Array.from({ length: rng.pick([0, 0, 1, 2]) }, bytesOf),
+    digestDelta: rng.pick([0n, 2n ** 128n - 1n, BigInt(`0x${rng.id()}`)]),
   };
 }
 
-/** The script checks last the records that should be absent. */
-function inOrder({ counter, failed }: BatchOutcome): BatchOutcome {
-  return { counter, failed: failed.map((checks) => [...checks].sort((a, b) => a - b)) };
+const keyOf = (name: string) => Buffer.from(PREFIX + name, "latin1");
+
+async function changesOf(client: Redis): Promise<(Buffer | undefined)[]> {
+  return (await client.xrangeBuffer(keyOf(SETS.changes), "-", "+")).map(([, fields]) => fields[1]);
+}
+
+/** One process on a new Redis. `commit` sends a batch to both backends, and compares the outcomes. */
+async function startBoth(t: TestContext, storage = createMemoryDisk()) {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const process = await openProcess(redis.url, storage, "a");
+  t.after(process.close);
+  const client = new Redis(redis.url);
+  t.after(() => client.disconnect());
+  const commit = async (...parts: Partial<BatchTransaction>[]) => {
+    const batch = { number: ++process.batches, transactions: parts.map((part) => ({ ...onlyDigest, ...part })) };
+    const outcome = await process.sender.commit(batch);
+    assert.deepEqual(outcome, await process.memory.commit(batch));
+    return outcome;
+  };
+  return { client, commit, storage };
 }
 
 for (const format of [1, 4])
@@ -94,7 +122,7 @@ for (const format of [1, 4])
       const transactions = i === 0 ? [onlyDigest] : Array.from({ length: rng.between(1, 4) }, () => randomTransaction(rng, storage));
       const batch = { number: ++process.batches, transactions };
       const outcome = await process.sender.commit(batch);
-      assert.deepEqual(inOrder(outcome), await process.memory.commit(batch), `batch ${i}`);
+      assert.deepEqual(outcome, await process.memory.commit(batch), `batch ${i}`);
       // A claim ends after a time in Redis and after some batches in memory: here after eight in both, unless the time is over.
       if (i % 8 === 7) await client.del(claimKey);
       if (format === 4 && rng.chance(0.5)) await run(moveNames, "1");
@@ -103,11 +131,12 @@ for (const format of [1, 4])
       if (claim === undefined) storage.claim = null;
       else assert.equal(claim, PREFIX + storage.claim?.name, `batch ${i}`);
     }
-    for (const name of NAMES) assert.deepEqual(await stored(name), storage.records.get(name) ?? null);
+    for (const name of [...NAMES, ...INDEX_NAMES]) assert.deepEqual(await stored(name), storage.records.get(name) ?? null);
     assert.equal((await stored(SETS.digest))?.toString("hex"), storage.digest.toString(16).padStart(32, "0"));
     assert.deepEqual(await client.zrange(Buffer.from(PREFIX + SETS.open, "latin1"), "0", "-1"), storage.open);
     assert.deepEqual(((await run(listNames, "[", "+", "1000")) as string[][]).flat().sort(), storage.state);
-    assert.equal(await client.xlen(Buffer.from(PREFIX + SETS.changes, "latin1")), storage.changes.length);
+    assert.deepEqual(await changesOf(client), storage.changes);
+    assert.equal(`${await stored(SETS.changesKept)}`, `${storage.changes.length} ${storage.changesBytes}`);
   });
 
 test("a record that should be absent and is large is not read to find out", async (t) => {
@@ -124,4 +153,84 @@ test("a record that should be absent and is large is not read to find out", asyn
   const outcome = await sender.commit({ number: 1, transactions: [{ ...onlyDigest, checks: NAMES.map((name) => ({ name, tag: null })) }] });
   assert.deepEqual(outcome.failed, [NAMES.map((_, i) => i)]);
   assert.ok((await peak()) - before < bytes.length, "Redis held a copy of the arguments");
+});
+
+const [OLD, NEW] = ["old tag.....", "new tag....."];
+
+test("a check that repeats an earlier one of the batch is skipped only if that one held and the record was not written since", async (t) => {
+  const { client, commit } = await startBoth(t);
+  const name = "m:chain";
+  const has = (tag: string) => ({ checks: [{ name, tag }] });
+  const put = (tag: string) => ({ puts: [{ name, bytes: Buffer.from(tag) }] });
+  await commit(put(OLD));
+  await client.config("RESETSTAT");
+  assert.deepEqual((await commit(has(OLD), has(OLD), has(OLD))).failed, [[], [], []]);
+  assert.match(await client.info("commandstats"), /cmdstat_getrange:calls=1,/);
+  assert.deepEqual((await commit(has(NEW), has(NEW), has(OLD))).failed, [[0], [0], []]);
+  assert.deepEqual((await commit({ ...has(OLD), ...put(NEW) }, has(OLD), has(NEW))).failed, [[], [0], []]);
+  assert.deepEqual((await commit(has(NEW), { drops: [name] }, has(NEW))).failed, [[], [], [0]]);
+});
+
+// The script passes 4,000 arguments to one command, and decodes 7,000 values or 256 KiB at once. Lua's stack has 8,000 slots.
+for (const count of [2_000, 3_999, 4_000, 4_001, 8_001])
+  test(`every list of a transaction may have ${count} elements`, async (t) => {
+    const { client, commit, storage } = await startBoth(t);
+    const ids = Array.from({ length: count }, (_, i) => `${i}`.padStart(5, "0"));
+    const names = ["v:", "x:"].flatMap((kind) => ids.map((id) => kind + id));
+    const checksOf = (tag: string | null) => names.map((name) => ({ name, tag }));
+    const puts = names.map((name, i) => ({ name, bytes: Buffer.from(OLD + name.padEnd(i % 100 === 0 ? 500 : i % 200)) }));
+    const sets = () => Promise.all([SETS.open, SETS.state].map((set) => client.zrange(keyOf(set), "0", "-1")));
+    const [adds, drops] = [
+      { adds: ids, drops: [] },
+      { adds: [], drops: ids },
+    ];
+    await commit({ checks: checksOf(null), puts, open: { ...adds, upTo: [] }, state: adds });
+    assert.deepEqual(
+      await client.mgetBuffer(names.map(keyOf)),
+      puts.map(({ bytes }) => bytes),
+    );
+    assert.deepEqual(await sets(), [ids, ids]);
+    const { failed } = await commit({ checks: checksOf(null) }, { checks: checksOf(NEW) });
+    assert.deepEqual(
+      failed.map(({ length }) => length),
+      [names.length, names.length],
+    );
+    await commit({ checks: checksOf(OLD), drops: names, open: { ...drops, upTo: [] }, state: drops });
+    assert.deepEqual([storage.records.size, await client.exists(names.map(keyOf)), await sets()], [0, 0, [[], []]]);
+  });
+
+test(`the kept changes are the newest ones, and their count and bytes are exact: SEED=${seed}`, async (t) => {
+  const { client, commit } = await startBoth(t, createMemoryDisk({ changesMax: 30, changesBytesMax: 10_000 }));
+  const rng = createRng(`${seed}`);
+  const all: Buffer[] = [];
+  for (let i = 0; i < 150; i++) {
+    const appends = Array.from({ length: rng.between(1, 3) }, () =>
+      Buffer.alloc(rng.chance(0.05) ? rng.pick([4_000, 9_000]) : rng.between(0, 99), i),
+    );
+    all.push(...appends);
+    await commit(...appends.map((bytes) => ({ appends: [bytes] })));
+    const kept = await changesOf(client);
+    const bytes = kept.reduce((sum, entry) => sum + (entry?.length ?? 0), 0);
+    assert.deepEqual(kept, all.slice(-kept.length));
+    assert.ok(kept.length <= 30 && bytes <= 10_000, `${kept.length} changes with ${bytes} bytes`);
+    assert.equal(await client.get(keyOf(SETS.changesKept)), `${kept.length} ${bytes}`);
+  }
+});
+
+test("the counter stays exact beyond 32 bits", async (t) => {
+  const { client, commit, storage } = await startBoth(t);
+  for (const counter of [2 ** 31 - 2, 2 ** 31 - 1, 2 ** 53 - 2]) {
+    storage.counter = counter;
+    await client.set(keyOf(SETS.counter), counter);
+    assert.equal((await commit({})).counter, counter + 1);
+  }
+});
+
+test("the positions in the script's reply are mapped back to those of the transaction", () => {
+  const checks = ["a", "b", "c"].map((name) => ({ name, tag: null }));
+  const batch = { number: 1, transactions: [0, 1, 2].map(() => ({ ...onlyDigest, checks })) };
+  const order = batch.transactions.map(() => checks.toReversed());
+  assert.deepEqual(parseOutcome("7|;0,1;3", batch, order), { counter: 7, failed: [[], [1, 2], [3]] });
+  assert.deepEqual(parseOutcome("7|;;", batch, order), { counter: 7, failed: [[], [], []] });
+  assert.throws(() => parseOutcome("7|;", batch, order), /not the reply to 3 transactions/);
 });

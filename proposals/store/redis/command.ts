@@ -4,31 +4,68 @@
  */
 import { Command } from "ioredis";
 
-export type Argument = string | number | Buffer;
+export type Argument = string | number | Uint8Array;
 
 /** The first arguments of a command, encoded once for all its calls. */
 type CommandStart = { readonly count: number; readonly bytes: Buffer };
 
+const [ARRAY, BULK, CR, LF] = [0x2a, 0x24, 0x0d, 0x0a];
+
 export function startOf(args: readonly Argument[]): CommandStart {
-  return { count: args.length, bytes: Buffer.concat(encodeArguments(args)) };
+  const bytes = Buffer.allocUnsafe(sizeOf(args));
+  writeArguments(bytes, 0, args);
+  return { count: args.length, bytes };
 }
 
 /** A command as Redis reads it: `*COUNT\r\n`, and then that many arguments. */
 export function commandOf(start: CommandStart, args: readonly Argument[]): Buffer {
-  return Buffer.concat([Buffer.from(`*${start.count + args.length}\r\n`), start.bytes, ...encodeArguments(args)]);
+  const count = start.count + args.length;
+  const bytes = Buffer.allocUnsafe(headerSize(count) + start.bytes.length + sizeOf(args));
+  const at = writeHeader(bytes, 0, ARRAY, count);
+  bytes.set(start.bytes, at);
+  writeArguments(bytes, at + start.bytes.length, args);
+  return bytes;
 }
 
-function encodeArguments(args: readonly Argument[]): Buffer[] {
-  const pieces: Buffer[] = [];
-  let text = "";
+function lengthOf(arg: Argument): number {
+  return typeof arg === "object" ? arg.length : Buffer.byteLength(`${arg}`);
+}
+
+function sizeOf(args: readonly Argument[]): number {
+  let size = 0;
   for (const arg of args) {
-    if (typeof arg === "object") {
-      pieces.push(Buffer.from(`${text}$${arg.length}\r\n`), arg);
-      text = "\r\n";
-    } else text += `$${Buffer.byteLength(`${arg}`)}\r\n${arg}\r\n`;
+    const length = lengthOf(arg);
+    size += headerSize(length) + length + 2;
   }
-  pieces.push(Buffer.from(text));
-  return pieces;
+  return size;
+}
+
+/** Each argument is `$LENGTH\r\nBYTES\r\n`. */
+function writeArguments(bytes: Buffer, from: number, args: readonly Argument[]): void {
+  let at = from;
+  for (const arg of args) {
+    const length = lengthOf(arg);
+    at = writeHeader(bytes, at, BULK, length);
+    if (typeof arg === "object") bytes.set(arg, at);
+    else bytes.write(`${arg}`, at);
+    at += length;
+    bytes[at++] = CR;
+    bytes[at++] = LF;
+  }
+}
+
+function headerSize(length: number): number {
+  return `${length}`.length + 3;
+}
+
+function writeHeader(bytes: Buffer, from: number, type: number, length: number): number {
+  const digits = `${length}`;
+  let at = from;
+  bytes[at++] = type;
+  for (let i = 0; i < digits.length; i++) bytes[at++] = digits.charCodeAt(i);
+  bytes[at++] = CR;
+  bytes[at++] = LF;
+  return at;
 }
 
 export class WrittenCommand extends Command {

@@ -1,125 +1,126 @@
 -- Checks and applies one batch of optimistic transactions, in order.
--- KEYS, after those of names.lua: outcomes of this process, counter, digest, open instances, changes, the claim until there are leaves, the
--- claim from then on, count and bytes of the changes
--- ARGV: batches remembered, seconds they are remembered, most changes to keep, milliseconds that a claim holds, most bytes of changes to
--- keep; then of this batch: its number, whether it can write (1 or 0), whether it was sent before (1 or 0), the batch of pack.ts in one or
--- more parts
+-- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
+-- ARGV: the batch, as pack.ts describes it
 -- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
 -- was applied. A batch that is sent again is not applied again: the script returns its original reply.
-local outcomes, counterKey, digestKey, openKey, changesKey, earlyClaimKey, claimKey, keptKey = unpack(KEYS, 4)
-local number, canWrite = ARGV[6], ARGV[7] == '1'
-local place = tostring(tonumber(number) % tonumber(ARGV[1]))
+--
+-- Redis runs this whole file for each batch. A table or a closure costs about 1,000 instructions, a conversion between a number and a
+-- string up to 3,500, and a command 4,000 or more. So the lists are ranges of one table, and the functions capture no locals.
+local outcomes, counterKey = KEYS[1], KEYS[2]
+local batch = { cmsgpack.unpack(ARGV[1]) }
+for i = 2, #ARGV, 2 do
+  local at, part = tonumber(ARGV[i]), ARGV[i + 1]
+  if at then
+    batch[at] = batch[at] == '' and part or batch[at] .. part
+  else
+    local size, more = #batch, { cmsgpack.unpack(part) }
+    for j = 1, #more do batch[size + j] = more[j] end
+  end
+end
+local number, place, wasSent, canWrite, changesState, transactions = unpack(batch, 1, 6)
 
 if canWrite then
   local known = call('HGET', outcomes, place)
   if known then
-    local colon = string.find(known, ':', 1, true)
-    local knownNumber = string.sub(known, 1, colon - 1)
-    if knownNumber == number and ARGV[8] == '1' then return string.sub(known, colon + 1) end
+    local knownNumber = string.match(known, '%d+')
+    if knownNumber == number and wasSent then return string.sub(known, #number + 2) end
     if tonumber(knownNumber) >= tonumber(number) then return redis.error_reply('FORGOTTEN batch ' .. number) end
   end
 end
 
--- Whether one of the records exists. Usually none does, and one EXISTS shows that without reading any record. Also true if EXISTS is
--- refused, as it is for a Redis user that was set up for an older build.
-local function anyExists(names)
-  for from = 1, #names, 4000 do
-    if redis.pcall('EXISTS', unpack(names, from, math.min(from + 3999, #names))) ~= 0 then return true end
+-- Calls the command with a range of the list, several times if needed: the size of Lua's stack limits the arguments of one call. Returns
+-- the sum of the replies. Here and below, `to` is exclusive.
+local function callMany(command, key, list, from, to)
+  local sum = 0
+  for first = from, to - 1, 4000 do
+    local last = first + 4000 < to and first + 3999 or to - 1
+    sum = sum + (key and redis.call(command, key, unpack(list, first, last)) or redis.call(command, unpack(list, first, last)))
   end
-  return false
+  return sum
 end
--- Writes records; the list has names and bytes in alternation. If MSET fails, SET does the same: a Redis user that was set up for an
+-- Writes records; the range has names and bytes in alternation. If MSET fails, SET does the same: a Redis user that was set up for an
 -- older build may only SET. After any other error, SET fails as well and ends the script.
-local function putMany(list)
-  for from = 1, #list, 4000 do
-    local to = math.min(from + 3999, #list)
-    if redis.pcall('MSET', unpack(list, from, to)).err then
-      for i = from, to, 2 do call('SET', list[i], list[i + 1]) end
+local function putMany(list, from, to)
+  for first = from, to - 1, 4000 do
+    local last = first + 4000 < to and first + 3999 or to - 1
+    if redis.pcall('MSET', unpack(list, first, last)).err then
+      for i = first, last, 2 do redis.call('SET', list[i], list[i + 1]) end
     end
   end
 end
+-- The positions of the checks that fail, counted from 0; nil if none fails. The names begin at `names`, in the groups of `CheckGroups` in
+-- pack.ts, and those before `from` are skipped. The tags begin at `tags`. An empty tag means absent.
+local function failedChecks(list, names, from, indexes, absent, tags)
+  local call, toTag, failed = redis.call, tags - names, nil
+  for i = from, indexes - 1 do
+    if call('GETRANGE', list[i], '0', '11') ~= list[i + toTag] then
+      failed = failed or {}
+      failed[#failed + 1] = i - names
+    end
+  end
+  for first = indexes, absent - 1, 4000 do
+    local sub, records = string.sub, call('MGET', unpack(list, first, math.min(first + 3999, absent - 1)))
+    for j = 1, #records do
+      local i = first + j - 1
+      if sub(records[j] or '', 1, 12) ~= list[i + toTag] then
+        failed = failed or {}
+        failed[#failed + 1] = i - names
+      end
+    end
+  end
+  -- Usually none of these exists, and one EXISTS shows that without reading any record. It is refused for a Redis user that was set up
+  -- for an older build.
+  for first = absent, tags - 1, 4000 do
+    local last = first + 4000 < tags and first + 3999 or tags - 1
+    if redis.pcall('EXISTS', unpack(list, first, last)) ~= 0 then
+      for i = first, last do
+        if call('GETRANGE', list[i], '0', '11') ~= '' then
+          failed = failed or {}
+          failed[#failed + 1] = i - names
+        end
+      end
+    end
+  end
+  return failed
+end
 
+local found = changesState and call('MGET', earlyClaimKey, claimKey, digestKey, keptKey) or call('MGET', earlyClaimKey, claimKey)
 -- The record that a process has claimed after it lost several races: "PROCESS\nRECORD". Once there are leaves, `earlyClaimKey` has a set,
 -- which counts as absent here.
-local earlyClaim, laterClaim = unpack(call('MGET', earlyClaimKey, claimKey))
-local claim = earlyClaim or laterClaim
+local earlyClaim, digest, kept = found[1], found[3], found[4]
+local claim = earlyClaim or found[2]
 local claimed, isOurs
 if claim then
   local line = string.find(claim, '\n', 1, true)
   claimed, isOurs = string.sub(claim, line + 1), string.sub(claim, 1, line - 1) == outcomes
 end
--- Whether the transaction writes or deletes a record that another process has claimed.
-local function writesClaimed(puts, drops)
-  if not claimed or isOurs then return false end
-  for i = 1, #puts, 2 do
-    if puts[i] == claimed then return true end
-  end
-  for _, name in ipairs(drops) do
-    if name == claimed then return true end
-  end
-  return false
-end
 
 -- Number and bytes of the changes that are kept; nil until this batch appends one.
 local keptCount, keptBytes
--- Appends one change, and deletes the oldest ones while there are too many or too many bytes. One XADD does both, because a Redis user
--- that was set up for an older build may use no other command for it.
-local function append(bytes)
-  if not keptCount then
-    local kept = call('GET', keptKey) or '0 0'
-    local space = string.find(kept, ' ', 1, true)
-    keptCount, keptBytes = tonumber(string.sub(kept, 1, space)), tonumber(string.sub(kept, space))
-  end
-  keptCount, keptBytes = keptCount + 1, keptBytes + #bytes
-  local from, first = '-', '0-0'
-  while keptCount > tonumber(ARGV[3]) or keptBytes > tonumber(ARGV[5]) do
-    local oldest = call('XRANGE', changesKey, from, '+', 'COUNT', 8)
-    if #oldest == 0 then
-      keptCount, keptBytes = 1, #bytes
-      break
-    end
-    for _, entry in ipairs(oldest) do
-      keptCount, keptBytes = keptCount - 1, keptBytes - #entry[2][2]
-    end
-    local last = oldest[#oldest][1]
-    from, first = '(' .. last, string.format('0-%.0f', tonumber(string.sub(last, 3)) + 1)
-  end
-  -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
-  call('XADD', changesKey, 'MINID', '=', first, '0-*', 'c', bytes)
-end
+-- What the batch adds to the digest, in four parts of 32 bits, the highest first.
+local sumA, sumB, sumC, sumD = 0, 0, 0, 0
+local failures, anyFailed, applied = '', false, false
+local at = 7
+for transaction = 1, transactions do
+  -- Where each list begins, which is also where the one before it ends.
+  local compared, indexes, absent, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, following,
+    writes, claims, a, b, c, d = unpack(batch, at, at + 18)
+  local names = at + 19
+  at = following
 
--- The positions of the checks that fail, counted from 0, and the name of the first; nil if none fails. An empty tag means absent.
-local function failedChecks(names, tags)
-  local absent, count = {}, 0
-  for i = 1, #names do
-    if tags[i] == '' then
-      count = count + 1
-      absent[count] = names[i]
+  local failed = failedChecks(batch, names, anyFailed and names or compared, indexes, absent, tags)
+  local lostName = failed and batch[names + failed[1]]
+  if not failed and claimed and not isOurs then
+    for i = puts, openAdds - 1 do
+      local isName = i >= drops or (i - puts) % 2 == 0
+      if isName and batch[i] == claimed then failed = { tags - names } end
     end
   end
-  local mayExist = anyExists(absent)
-  local failed, first
-  for i = 1, #names do
-    if (mayExist or tags[i] ~= '') and call('GETRANGE', names[i], '0', '11') ~= tags[i] then
-      failed, first = failed and (failed .. ',' .. (i - 1)) or tostring(i - 1), first or names[i]
-    end
-  end
-  return failed, first
-end
-
-local failures, applied = {}, false
-local sum = { 0, 0, 0, 0 }
-local packed = #ARGV == 9 and ARGV[9] or table.concat(ARGV, '', 9)
-for i, transaction in ipairs(cmsgpack.unpack(packed)) do
-  local names, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, a, b, c, d, claims = unpack(transaction)
-  local failed, lostName = failedChecks(names, tags)
-  if not failed and writesClaimed(puts, drops) then failed = tostring(#names) end
-  failures[i] = failed or ''
-  if claims == 1 then
+  if claims then
     -- `pcall`, because this may fail when memory is short. A claim is only a hint.
     if lostName and not claim then
       for _, key in ipairs({ earlyClaimKey, claimKey }) do
-        claim = redis.pcall('SET', key, outcomes .. '\n' .. lostName, 'PX', ARGV[4], 'NX')
+        claim = redis.pcall('SET', key, outcomes .. '\n' .. lostName, 'PX', CLAIM_MS, 'NX')
         if claim then break end
       end
     end
@@ -128,39 +129,68 @@ for i, transaction in ipairs(cmsgpack.unpack(packed)) do
       claim, claimed = nil, nil
     end
   end
-  if not failed then
-    putMany(puts)
-    callMany('DEL', drops)
-    callMany('ZADD', openAdds, openKey)
-    callMany('ZREM', openDrops, openKey)
-    for from = 1, #openRanges, 2 do call('ZREMRANGEBYLEX', openKey, openRanges[from], openRanges[from + 1]) end
-    callMany('ZADD', stateAdds, stateKey)
-    if callMany('ZREM', stateDrops, stateKey) < #stateDrops then dropFromLeaves(stateDrops) end
-    for _, bytes in ipairs(appends) do append(bytes) end
-    sum[1], sum[2], sum[3], sum[4] = sum[1] + a, sum[2] + b, sum[3] + c, sum[4] + d
-    applied = applied or #puts + #drops + #openAdds + #openDrops + #openRanges + #stateAdds + #stateDrops + #appends + a + b + c + d > 0
+
+  if transaction > 1 then failures = failures .. ';' end
+  if failed then
+    failures, anyFailed = failures .. table.concat(failed, ','), true
+  elseif writes then
+    applied = true
+    putMany(batch, puts, drops)
+    if drops < openAdds then callMany('DEL', nil, batch, drops, openAdds) end
+    if openAdds < openDrops then callMany('ZADD', openKey, batch, openAdds, openDrops) end
+    if openDrops < openRanges then callMany('ZREM', openKey, batch, openDrops, openRanges) end
+    for i = openRanges, stateAdds - 1, 2 do call('ZREMRANGEBYLEX', openKey, batch[i], batch[i + 1]) end
+    if stateAdds < stateDrops then callMany('ZADD', stateKey, batch, stateAdds, stateDrops) end
+    if stateDrops < appends and callMany('ZREM', stateKey, batch, stateDrops, appends) < appends - stateDrops then
+      dropFromLeaves(batch, stateDrops, appends)
+    end
+    for i = appends, following - 1 do
+      if not keptCount then keptCount, keptBytes = string.match(kept or '0 0', '(%d+) (%d+)') end
+      keptCount, keptBytes = keptCount + 1, keptBytes + #batch[i]
+      -- The oldest changes are deleted while there are too many or too many bytes. The XADD does that, because a Redis user that was set
+      -- up for an older build may use no other command for it.
+      local lastDeleted
+      while keptCount > CHANGES_MAX or keptBytes > CHANGES_BYTES_MAX do
+        local oldest = call('XRANGE', changesKey, lastDeleted and '(' .. lastDeleted or '-', '+', 'COUNT', '8')
+        if #oldest == 0 then
+          keptCount, keptBytes = 1, #batch[i]
+          break
+        end
+        for j = 1, #oldest do keptCount, keptBytes = keptCount - 1, keptBytes - #oldest[j][2][2] end
+        lastDeleted = oldest[#oldest][1]
+      end
+      -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
+      if lastDeleted then
+        call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', batch[i])
+      else
+        call('XADD', changesKey, '0-*', 'c', batch[i])
+      end
+    end
+    sumA, sumB, sumC, sumD = sumA + a, sumB + b, sumC + c, sumD + d
   end
 end
 
-if keptCount then call('SET', keptKey, string.format('%.0f %.0f', keptCount, keptBytes)) end
-
-if sum[1] + sum[2] + sum[3] + sum[4] > 0 then
-  local limbs = { 0, 0, 0, 0 }
-  local digest = call('GET', digestKey)
-  if digest then limbs = { struct.unpack('>I4I4I4I4', digest) } end
-  local carry = 0
-  for i = 4, 1, -1 do
-    local total = limbs[i] + sum[i] + carry
-    limbs[i] = total % 4294967296
-    carry = math.floor(total / 4294967296)
-  end
-  call('SET', digestKey, struct.pack('>I4I4I4I4', limbs[1], limbs[2], limbs[3], limbs[4]))
+if sumA + sumB + sumC + sumD > 0 then
+  local a, b, c, d = 0, 0, 0, 0
+  if digest then a, b, c, d = struct.unpack('>I4I4I4I4', digest) end
+  d = d + sumD
+  c = c + sumC + (d - d % 2 ^ 32) / 2 ^ 32
+  b = b + sumB + (c - c % 2 ^ 32) / 2 ^ 32
+  a = a + sumA + (b - b % 2 ^ 32) / 2 ^ 32
+  digest = struct.pack('>I4I4I4I4', a % 2 ^ 32, b % 2 ^ 32, c % 2 ^ 32, d % 2 ^ 32)
+else
+  digest = nil
+end
+-- '%d' is much faster than '%.0f', but has only 32 bits on some platforms.
+kept = keptCount and string.format(keptBytes < 2 ^ 31 and '%d %d' or '%.0f %.0f', keptCount, keptBytes)
+if kept and digest then
+  putMany({ keptKey, kept, digestKey, digest }, 1, 5)
+elseif kept or digest then
+  call('SET', kept and keptKey or digestKey, kept or digest)
 end
 
-local reply = table.concat(failures, ';')
-if not canWrite then return (call('GET', counterKey) or '0') .. '|' .. reply end
-local counter = applied and call('INCR', counterKey) or call('GET', counterKey) or 0
-reply = string.format('%.0f', tonumber(counter)) .. '|' .. reply
-local isNew = call('HSET', outcomes, place, number .. ':' .. reply)
-if isNew == 1 or place == '0' then call('EXPIRE', outcomes, ARGV[2]) end
+local counter = applied and call('INCR', counterKey)
+counter = counter and string.format(counter < 2 ^ 31 and '%d' or '%.0f', counter) or call('GET', counterKey) or '0'
+local reply = counter .. '|' .. failures
+if canWrite and (call('HSET', outcomes, place, number .. ':' .. reply) == 1 or place == '0') then call('EXPIRE', outcomes, REMEMBERED_S) end
 return reply

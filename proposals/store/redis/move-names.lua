@@ -1,5 +1,4 @@
 -- Moves the first names of the large set to leaves, if it has enough of them. Returns 1 if it has, otherwise 0.
--- KEYS, after those of names.lua: the claim of older builds
 -- ARGV: how many names to move, or a few more
 local LEAF_MAX, FILLED = 128, 96
 local left, moved = tonumber(ARGV[1]), 0
@@ -9,8 +8,8 @@ if type(large) == 'table' or large < left then return 0 end
 if not memberAt(boundsKey, '0') then
   call('ZADD', boundsKey, '0', '\255')
   -- An older build reads this record before it writes anything. Now that fails: it would look for names in the large set only.
-  call('DEL', KEYS[4])
-  call('ZADD', KEYS[4], '0', 'format 4')
+  call('DEL', earlyClaimKey)
+  call('ZADD', earlyClaimKey, '0', 'format 4')
 end
 
 local function newLeaf(bound, names)

@@ -1,119 +1,160 @@
-import { assert } from "../../../protocol/assert.ts";
-import type { Limits } from "../../../protocol/limits.ts";
-import type { BatchOutcome, BatchTransaction } from "../backend.ts";
-
-/** A growable buffer. `prefix` is prepended to every record name. */
-type Writer = { bytes: Buffer; at: number; readonly prefix: string };
-
-/** The first bytes of MessagePack's values. A short text has its length in this byte. */
-const [SHORT_TEXT, SHORT_TEXT_MAX, TEXT, LIST, NUMBER] = [0xa0, 31, 0xdb, 0xdd, 0xce];
-const FIELDS = 15;
-/** Enough for a small batch, and small enough to come from the pool that Node keeps for buffers. */
-const FIRST_BYTES = 2048;
-/** The most that the buffer grows at once. Quadrupling a very large one would exceed the maximum length of a Buffer. */
-const GROWTH_BYTES_MAX = 256 * 1024 * 1024;
-
 /**
- * Packs a batch into one argument for compare-and-write.lua, as MessagePack. Redis unpacks that in C, into lists that are the arguments of
- * its commands already. Hundreds of small arguments would cost both sides more than all the rest, and so would a loop in Lua over each.
+ * The arguments and the reply of compare-and-write.lua. A batch is one flat list of values (values.ts): a header, and for each transaction
+ * a header with the positions of its lists, and then these lists. Each list is already in the form in which a Redis command takes it.
  */
-export function packBatch(transactions: readonly BatchTransaction[], prefix: string): Buffer {
-  const writer: Writer = { bytes: Buffer.allocUnsafe(FIRST_BYTES), at: 0, prefix };
-  head(writer, LIST, transactions.length);
-  for (const transaction of transactions) packTransaction(writer, transaction);
-  return writer.bytes.subarray(0, writer.at);
+import { assert } from "../../../protocol/assert.ts";
+import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, transactionWrites, writesAnything } from "../backend.ts";
+import { recordName } from "../keys.ts";
+import type { Argument } from "./command.ts";
+import { argumentsOf, createWriter, type Writer, writeBoolean, writeBytes, writeNumber, writeString } from "./values.ts";
+
+type Check = BatchTransaction["checks"][number];
+/** The checks of each transaction, as they were packed. The script reports positions in these lists. */
+export type CheckOrder = readonly (readonly Check[])[];
+export type PackOptions = {
+  /** Prepended to every record name. */
+  readonly prefix: string;
+  /** Whether the batch may have reached Redis before. */
+  readonly wasSent: boolean;
+  readonly argumentBytesMax: number;
+};
+
+/** The checks of a transaction, by how the script verifies them. They are packed in this order. */
+type CheckGroups = {
+  /** An earlier transaction of the batch has the same check, and none has written the record since. Skipped unless one has failed. */
+  readonly repeated: readonly Check[];
+  /** One GETRANGE each, which reads only the tag. */
+  readonly compared: readonly Check[];
+  /** Records of the conflict index, which are small. One MGET reads them all. */
+  readonly indexes: readonly Check[];
+  /** One EXISTS for all. */
+  readonly absent: readonly Check[];
+};
+
+const HEADER_VALUES = 19;
+const INDEX_PREFIX = recordName("index", "");
+/** With fewer records, MGET costs more than a GETRANGE for each. */
+const MGET_RECORDS_MIN = 4;
+const digest = new DataView(new ArrayBuffer(16));
+
+/** The arguments must be copied before the next call. */
+export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: PackOptions): { args: Argument[]; order: CheckOrder } {
+  const { number, transactions } = batch;
+  const writer = createWriter(argumentBytesMax);
+  writeString(writer, `${number}`);
+  writeString(writer, `${number % BATCHES_REMEMBERED}`);
+  writeBoolean(writer, wasSent);
+  writeBoolean(writer, writesAnything(batch));
+  writeBoolean(writer, transactions.some(changesState));
+  writeNumber(writer, transactions.length);
+  /** The tags that records have at this point of the batch, if all transactions so far are applied. */
+  const verified = new Map<string, string>();
+  const order: Check[][] = [];
+  for (const transaction of transactions) {
+    const groups = groupChecks(transaction, verified);
+    order.push(packTransaction(writer, transaction, groups, prefix));
+    if (order.length === transactions.length) break;
+    for (const { name, tag } of groups.compared) if (tag !== null) verified.set(name, tag);
+    for (const { name } of transaction.puts) verified.delete(name);
+    for (const name of transaction.drops) verified.delete(name);
+  }
+  return { args: argumentsOf(writer), order };
 }
 
-/** Splits a packed batch into arguments that Redis accepts. The script concatenates them, so the batch is still applied atomically. */
-export function splitBatch(packed: Buffer, limits: Limits): Buffer[] {
-  const parts: Buffer[] = [];
-  for (let at = 0; at < packed.length; at += limits.redisArgumentBytesMax)
-    parts.push(packed.subarray(at, at + limits.redisArgumentBytesMax));
-  return parts;
+function changesState({ appends, digestDelta }: BatchTransaction): boolean {
+  return appends.length > 0 || digestDelta !== 0n;
 }
 
-function packTransaction(writer: Writer, { checks, claims, puts, drops, open, state, appends, digestDelta }: BatchTransaction): void {
-  const { prefix } = writer;
-  head(writer, LIST, FIELDS);
-  head(writer, LIST, checks.length);
-  for (const { name } of checks) text(writer, name, prefix);
-  head(writer, LIST, checks.length);
-  for (const { tag } of checks) text(writer, tag ?? "");
-  head(writer, LIST, 2 * puts.length);
+function groupChecks({ checks, claims }: BatchTransaction, verified: ReadonlyMap<string, string>): CheckGroups {
+  // The record of the first failed check is claimed, so the order matters here.
+  if (claims) return { repeated: [], compared: checks, indexes: [], absent: [] };
+  const groups: Record<keyof CheckGroups, Check[]> = { repeated: [], compared: [], indexes: [], absent: [] };
+  for (const check of checks) {
+    if (check.tag === null) groups.absent.push(check);
+    else if (check.name.startsWith(INDEX_PREFIX)) groups.indexes.push(check);
+    else if (verified.get(check.name) === check.tag) groups.repeated.push(check);
+    else groups.compared.push(check);
+  }
+  if (groups.indexes.length > 0 && groups.indexes.length < MGET_RECORDS_MIN) groups.compared.push(...groups.indexes.splice(0));
+  return groups;
+}
+
+/** @returns the checks in their packed order */
+function packTransaction(writer: Writer, transaction: BatchTransaction, groups: CheckGroups, prefix: string): Check[] {
+  const { puts, drops, open, state, appends } = transaction;
+  const { repeated, compared, indexes, absent } = groups;
+  const checks = repeated.concat(compared, indexes, absent);
+  const tags = checks.length - absent.length;
+  const lengths = [
+    repeated.length,
+    compared.length,
+    indexes.length,
+    absent.length,
+    tags,
+    2 * puts.length,
+    drops.length,
+    2 * open.adds.length,
+    open.drops.length,
+    2 * open.upTo.length,
+    2 * state.adds.length,
+    state.drops.length,
+    appends.length,
+  ];
+  packHeader(writer, transaction, lengths);
+  for (const { name } of checks) writeString(writer, name, prefix);
+  for (let i = 0; i < tags; i++) writeString(writer, checks[i]?.tag ?? "");
   for (const { name, bytes } of puts) {
-    text(writer, name, prefix);
-    blob(writer, bytes);
+    writeString(writer, name, prefix);
+    writeBytes(writer, bytes);
   }
-  texts(writer, drops, prefix);
-  scored(writer, open.adds);
-  texts(writer, open.drops);
-  head(writer, LIST, 2 * open.upTo.length);
+  for (const name of drops) writeString(writer, name, prefix);
+  packMembership(writer, open);
   for (const { from, to } of open.upTo) {
-    text(writer, from, "[");
-    text(writer, to, "[");
+    writeString(writer, from, "[");
+    writeString(writer, to, "[");
   }
-  scored(writer, state.adds);
-  texts(writer, state.drops);
-  head(writer, LIST, appends.length);
-  for (const entry of appends) blob(writer, entry);
-  for (const shift of [96n, 64n, 32n, 0n]) head(writer, NUMBER, digestDelta === 0n ? 0 : Number((digestDelta >> shift) & 0xffff_ffffn));
-  head(writer, NUMBER, claims ? 1 : 0);
+  packMembership(writer, state);
+  for (const entry of appends) writeBytes(writer, entry);
+  return checks;
 }
 
-/** Parses the script's reply: `COUNTER|FAILED;FAILED;..`. */
-export function parseOutcome(reply: string): BatchOutcome {
+/** The position after each list, counted from 1; whether it writes and claims; and its change of the digest in four parts. */
+function packHeader(writer: Writer, transaction: BatchTransaction, lengths: readonly number[]): void {
+  let position = writer.count + HEADER_VALUES + 1;
+  for (const length of lengths) {
+    position += length;
+    writeNumber(writer, position);
+  }
+  writeBoolean(writer, transactionWrites(transaction));
+  writeBoolean(writer, transaction.claims);
+  digest.setBigUint64(0, transaction.digestDelta >> 64n);
+  digest.setBigUint64(8, transaction.digestDelta);
+  for (let at = 0; at < 16; at += 4) writeNumber(writer, digest.getUint32(at));
+}
+
+/** The arguments of ZADD, with the score 0 before each member, and those of ZREM. */
+function packMembership(writer: Writer, { adds, drops }: BatchTransaction["state"]): void {
+  for (const member of adds) {
+    writeString(writer, "0");
+    writeString(writer, member);
+  }
+  for (const member of drops) writeString(writer, member);
+}
+
+/** Parses the script's reply, `COUNTER|FAILED;FAILED;..`, and maps its positions back to those in each transaction. */
+export function parseOutcome(reply: string, { transactions }: Batch, order: CheckOrder): BatchOutcome {
   const separator = reply.indexOf("|");
   const counter = Number(reply.slice(0, separator));
   assert(separator > 0 && Number.isSafeInteger(counter), `not a reply of the script: ${reply.slice(0, 100)}`);
-  const failed = reply.slice(separator + 1).split(";");
-  return { counter, failed: failed.map((positions) => (positions === "" ? [] : positions.split(",").map(Number))) };
-}
-
-function ensureCapacity(writer: Writer, size: number): void {
-  if (writer.at + size <= writer.bytes.length) return;
-  const { length } = writer.bytes;
-  const larger = Buffer.allocUnsafe(Math.max(length + Math.min(3 * length, GROWTH_BYTES_MAX), writer.at + size));
-  writer.bytes.copy(larger, 0, 0, writer.at);
-  writer.bytes = larger;
-}
-
-/** A first byte, and a length or number of 32 bits. */
-function head(writer: Writer, first: number, value: number): void {
-  ensureCapacity(writer, 5);
-  writer.bytes[writer.at] = first;
-  writer.at = writer.bytes.writeUInt32BE(value, writer.at + 1);
-}
-
-function texts(writer: Writer, values: readonly string[], ahead = ""): void {
-  head(writer, LIST, values.length);
-  for (const value of values) text(writer, value, ahead);
-}
-
-/** The arguments of ZADD: the score 0 before each member. */
-function scored(writer: Writer, members: readonly string[]): void {
-  head(writer, LIST, 2 * members.length);
-  for (const member of members) {
-    text(writer, "0");
-    text(writer, member);
-  }
-}
-
-/** Writes one character at a time. Nearly all names are short, and one call of a Buffer method costs as much as fifty characters. */
-function text(writer: Writer, value: string, ahead = ""): void {
-  const length = ahead.length + value.length;
-  ensureCapacity(writer, 5 + length);
-  const { bytes } = writer;
-  if (length > SHORT_TEXT_MAX) head(writer, TEXT, length);
-  else bytes[writer.at++] = SHORT_TEXT | length;
-  let { at } = writer;
-  for (let i = 0; i < ahead.length; i++) bytes[at++] = ahead.charCodeAt(i);
-  for (let i = 0; i < value.length; i++) bytes[at++] = value.charCodeAt(i);
-  writer.at = at;
-}
-
-function blob(writer: Writer, value: Uint8Array): void {
-  head(writer, TEXT, value.length);
-  ensureCapacity(writer, value.length);
-  writer.bytes.set(value, writer.at);
-  writer.at += value.length;
+  // Only the semicolons follow if every transaction was applied.
+  if (reply.length === separator + transactions.length) return { counter, failed: transactions.map(() => []) };
+  const lists = reply.slice(separator + 1).split(";");
+  assert(lists.length === transactions.length, `not the reply to ${transactions.length} transactions: ${reply.slice(0, 100)}`);
+  const failed = transactions.map(({ checks }, i) => {
+    if (lists[i] === "") return [];
+    const stale = new Set((lists[i] as string).split(",").map((position) => order[i]?.[Number(position)]));
+    // The position after the last check stands for a claim.
+    return stale.has(undefined) ? [checks.length] : checks.flatMap((check, position) => (stale.has(check) ? [position] : []));
+  });
+  return { counter, failed };
 }

@@ -1,33 +1,71 @@
 /** The Lua scripts that Redis runs for the store. */
 import { readFileSync } from "node:fs";
+import { fixedLimits } from "../../../protocol/limits.ts";
+import { CLAIM_MS } from "../backend.ts";
 import { outcomesName, SETS } from "../keys.ts";
+import type { RedisStoreOptions } from "./options.ts";
 
 /** A script's source and its KEYS. */
 export type Script = { readonly source: string; readonly keys: readonly Buffer[] };
+export type Scripts = Readonly<Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames", Script>>;
 
-const read = (file: string) => readFileSync(new URL(`./${file}`, import.meta.url), "utf8");
-const names = read("names.lua");
+/** How long Redis remembers the outcomes of a process that has stopped writing. */
+const REMEMBERED_S = 24 * 60 * 60;
+
+const read = (file: string): string => readFileSync(new URL(`./${file}.lua`, import.meta.url), "utf8");
 const sources = {
-  compareAndWrite: names + read("compare-and-write.lua"),
-  listNames: names + read("list-names.lua"),
-  countNames: names + read("count-names.lua"),
-  moveNames: names + read("move-names.lua"),
+  compareAndWrite: read("compare-and-write"),
+  names: read("names"),
+  dropNames: read("drop-names"),
+  listNames: read("list-names"),
+  countNames: read("count-names"),
+  moveNames: read("move-names"),
 };
-export const readShort = read("read-short.lua");
+export const readShort = read("read-short");
 
-export function scriptsFor({ prefix, processId }: { readonly prefix: string; readonly processId: string }) {
-  const script = (source: string, ...more: readonly string[]): Script => ({
-    source,
-    keys: [SETS.state, SETS.leaves, SETS.namesInLeaves, ...more].map((name) => Buffer.from(prefix + name, "latin1")),
+/**
+ * Key names and settings are constants at the top of each script. As arguments, Redis would parse them and check them against the ACL at
+ * every call. The process id is not among them, because Redis caches every script until it restarts.
+ */
+export function scriptsFor({
+  prefix = "",
+  processId,
+  changesMax = fixedLimits.changesKept,
+  changesBytesMax = fixedLimits.changesBytesKept,
+}: Pick<RedisStoreOptions, "prefix" | "processId" | "changesMax" | "changesBytesMax">): Scripts {
+  const constants = (values: Readonly<Record<string, string | number>>): string =>
+    `local call, ${Object.keys(values).join(", ")} = redis.call, ${Object.values(values).map(literal).join(", ")}\n`;
+  const [stateKey, earlyClaimKey] = [prefix + SETS.state, prefix + SETS.earlyClaim];
+  const names =
+    constants({ stateKey, earlyClaimKey, boundsKey: prefix + SETS.leaves, countKey: prefix + SETS.namesInLeaves }) + sources.names;
+  // Few batches delete from leaves. In a function of their own, the functions of names.lua are created only for those.
+  const dropFromLeaves = `local function dropFromLeaves(list, from, to)\n${names}${sources.dropNames}end\n`;
+  const settings = constants({
+    stateKey,
+    earlyClaimKey,
+    claimKey: prefix + SETS.claim,
+    digestKey: prefix + SETS.digest,
+    openKey: prefix + SETS.open,
+    changesKey: prefix + SETS.changes,
+    keptKey: prefix + SETS.changesKept,
+    CHANGES_MAX: changesMax,
+    CHANGES_BYTES_MAX: changesBytesMax,
+    CLAIM_MS,
+    REMEMBERED_S: `${REMEMBERED_S}`,
   });
-  const { counter, digest, open, changes, earlyClaim, claim, changesKept } = SETS;
   return {
-    compareAndWrite: script(
-      sources.compareAndWrite,
-      ...[outcomesName(processId), counter, digest, open, changes, earlyClaim, claim, changesKept],
-    ),
-    listNames: script(sources.listNames),
-    countNames: script(sources.countNames),
-    moveNames: script(sources.moveNames, earlyClaim),
+    compareAndWrite: {
+      source: dropFromLeaves + settings + sources.compareAndWrite,
+      keys: [outcomesName(processId), SETS.counter].map((name) => Buffer.from(prefix + name, "latin1")),
+    },
+    listNames: { source: names + sources.listNames, keys: [] },
+    countNames: { source: names + sources.countNames, keys: [] },
+    moveNames: { source: names + sources.moveNames, keys: [] },
   };
+}
+
+/** The Lua literal of a number or a binary string. */
+function literal(value: string | number): string {
+  if (typeof value === "number") return `${value}`;
+  return `'${value.replace(/[^\w:]/g, (character) => `\\${`${character.charCodeAt(0) & 255}`.padStart(3, "0")}`)}'`;
 }

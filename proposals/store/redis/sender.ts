@@ -6,19 +6,18 @@
 import { createHash } from "node:crypto";
 import type { Redis } from "ioredis";
 import { EpoxyError } from "../../../protocol/errors.ts";
-import { fixedLimits, type Limits } from "../../../protocol/limits.ts";
+import type { Limits } from "../../../protocol/limits.ts";
 import { StoreInDoubt } from "../../ports.ts";
-import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, CLAIM_MS, writesAnything } from "../backend.ts";
+import { type Batch, type BatchOutcome, writesAnything } from "../backend.ts";
 import { outcomesName, SETS } from "../keys.ts";
 import { createBatchHistory } from "./batch-history.ts";
-import { type Argument, commandOf, startOf, WrittenCommand } from "./command.ts";
+import { commandOf, startOf, WrittenCommand } from "./command.ts";
 import type { Call } from "./durability.ts";
 import { describeError, isLoading } from "./errors.ts";
 import type { RedisStoreOptions } from "./options.ts";
-import { packBatch, parseOutcome, splitBatch } from "./pack.ts";
+import { type CheckOrder, packBatch, parseOutcome } from "./pack.ts";
 import type { Script } from "./scripts.ts";
 
-const REMEMBERED_S = 24 * 60 * 60;
 const TRANSMISSIONS_MAX = 5;
 const LOADING_POLL_MS = 100;
 const LOST =
@@ -31,7 +30,10 @@ const REFUSALS = /^(LOADING|MISCONF|READONLY|NOAUTH|NOPERM|BUSY|MASTERDOWN|WRONG
 type Outstanding = {
   readonly number: number;
   readonly canWrite: boolean;
-  readonly packed: Buffer;
+  readonly batch: Batch;
+  /** The size and the order of the checks of its last transmission. */
+  bytes: number;
+  order: CheckOrder;
   /** How many times it may have reached Redis. */
   transmissions: number;
   /** Redis does not know the script any more: send its source. */
@@ -46,7 +48,7 @@ export type Sender = {
   /** See Backend.commit. */
   commit(batch: Batch): Promise<BatchOutcome>;
   /** Runs an idempotent command. @throws EpoxyError notReady */
-  call(command: readonly Argument[]): Promise<unknown>;
+  call(command: readonly (string | number | Buffer)[]): Promise<unknown>;
   isReachable(): boolean;
   /** Why Redis cannot be used, as text that follows "Redis". */
   whyUnusable(): string;
@@ -70,14 +72,13 @@ export function createSender({
   readonly limits: Limits;
   readonly checkDurability: (call: Call) => Promise<string[]>;
 }): Sender {
-  const { log, changesMax = fixedLimits.changesKept, changesBytesMax = fixedLimits.changesBytesKept, resendMs = 5_000 } = options;
+  const { log, prefix = "", resendMs = 5_000 } = options;
   const { commandTimeout } = redis.options;
   const outstanding = new Map<number, Outstanding>();
-  const settings = [BATCHES_REMEMBERED, REMEMBERED_S, changesMax, CLAIM_MS, changesBytesMax];
   /** The script's call up to the arguments that each batch has of its own. */
-  const callOf = (command: string, script: string) => startOf([command, script, keys.length, ...keys, ...settings]);
+  const callOf = (command: string, script: string) => startOf([command, script, keys.length, ...keys]);
   const call = { byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")), bySource: callOf("EVAL", source) };
-  const keyOf = (name: string) => Buffer.from((options.prefix ?? "") + name, "latin1");
+  const keyOf = (name: string) => Buffer.from(prefix + name, "latin1");
   const [counterKey, outcomesKey] = [keyOf(SETS.counter), keyOf(outcomesName(processId))];
   const history = createBatchHistory();
   let connection = 0;
@@ -95,8 +96,14 @@ export function createSender({
   function transmit(one: Outstanding): void {
     const mine = connection;
     one.transmissions++;
-    const ahead = one.bySource ? call.bySource : call.byHash;
-    const bytes = commandOf(ahead, [one.number, one.canWrite ? 1 : 0, one.transmissions > 1 ? 1 : 0, ...splitBatch(one.packed, limits)]);
+    const { args, order } = packBatch(one.batch, {
+      prefix,
+      wasSent: one.transmissions > 1,
+      argumentBytesMax: limits.redisArgumentBytesMax,
+    });
+    const bytes = commandOf(one.bySource ? call.bySource : call.byHash, args);
+    one.bytes = bytes.length;
+    one.order = order;
     adjustTimeout();
     const sent = redis.sendCommand(new WrittenCommand("evalsha", bytes)) as Promise<Buffer>;
     sent.then(
@@ -112,14 +119,14 @@ export function createSender({
   function adjustTimeout(): void {
     if (commandTimeout === undefined) return;
     let bytes = 0;
-    for (const { packed } of outstanding.values()) bytes += packed.length;
+    for (const one of outstanding.values()) bytes += one.bytes;
     redis.options.commandTimeout = commandTimeout + Math.floor(bytes / limits.storeBytesPerMsMin);
   }
 
   function received(one: Outstanding, reply: string): void {
     if (!outstanding.delete(one.number)) return;
     adjustTimeout();
-    const outcome = parseOutcome(reply);
+    const outcome = parseOutcome(reply, one.batch, one.order);
     if (one.transmissions === 1 && outcome.counter < counter) {
       // The counter falls only if this Redis was emptied. The new connection finds that out: see `connected`.
       one.reject(new StoreInDoubt("Redis was emptied in the meantime"));
@@ -277,9 +284,8 @@ export function createSender({
     },
     commit(batch) {
       const canWrite = writesAnything(batch);
-      const packed = packBatch(batch.transactions, options.prefix ?? "");
       return new Promise((resolve, reject) => {
-        const one = { number: batch.number, canWrite, packed, transmissions: 0, bySource: false, resolve, reject };
+        const one = { number: batch.number, canWrite, batch, bytes: 0, order: [], transmissions: 0, bySource: false, resolve, reject };
         outstanding.set(one.number, one);
         if (isConnected) transmit(one);
         else abandon(one, unusable(null));

@@ -10,7 +10,6 @@ import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { createChecksumCodec } from "../record-codec.ts";
 import { createStore } from "../transaction.ts";
-import type { Argument } from "./command.ts";
 import { createRedis } from "./connection.ts";
 import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
@@ -53,7 +52,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   const asDefaultUser: AsDefaultUser = (commands) => queryAsDefaultUser(currentUrl(), commands);
   const checkDurability = createDurabilityCheck(asDefaultUser);
   const checkMaxmemory = createMaxmemoryCheck();
-  const scripts = scriptsFor({ prefix, processId });
+  const scripts = scriptsFor({ ...options, processId });
   const sender = createSender({ redis, script: scripts.compareAndWrite, processId, options, limits, checkDurability });
   try {
     await sender.open(options.connectMs ?? 10_000);
@@ -92,7 +91,8 @@ type BackendParts = {
 function redisBackend({ sender, scripts, redis, prefix, processId }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const [open, changes, digest] = [key(SETS.open), key(SETS.changes), key(SETS.digest)];
-  const run = ({ source, keys }: Script, ...args: readonly Argument[]) => sender.call(["EVAL", source, keys.length, ...keys, ...args]);
+  const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
+    sender.call(["EVAL", source, keys.length, ...keys, ...args]);
   return {
     database: "Redis",
     processId,
