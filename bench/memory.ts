@@ -50,7 +50,7 @@ async function fill(
     await store.transact((tx) => {
       for (let i = first; i < Math.min(count, first + together); i++) step(tx, i);
     });
-  while (await store.moveNames(defaultLimits.namesMovedAtOnce)) {}
+  while (await store.moveNames(defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare)) {}
   const bytes = (await used(url)) - before;
   console.log(`${count} ${what}: ${Math.round(bytes / count)} bytes each, ${Math.round(bytes / MB)} MB`);
 }

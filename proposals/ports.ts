@@ -107,8 +107,10 @@ export type Store = {
   /**
    * Compacts `count` names of replicated records, to save memory. False if fewer are left. Only for a cluster of format 4 or later, because
    * older builds cannot write to the store afterwards.
+   *
+   * @param waitingShare it also returns false while the names that are left are less than this share of the compacted ones. Default: 0
    */
-  moveNames(count: number): Promise<boolean>;
+  moveNames(count: number, waitingShare?: number): Promise<boolean>;
   /** Sum modulo 2^128 of a hash of every (key, value, version), kept in the executing transactions. */
   digest(): Promise<bigint>;
   /** The number of durable batches so far, over all processes of this replica. It decreases only if the storage is rolled back. */

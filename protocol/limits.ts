@@ -229,6 +229,8 @@ export const defaultLimits = Object.freeze({
   namesMovedAtOnce: 250,
   moveNamesEveryMs: 250,
   moveNamesTimes: 16,
+  /** Names wait until they are this share of the compacted ones, so that each leaf gets several at once (decision 24). */
+  namesWaitingShare: 1 / 16,
   /** How long a decided instance can be read after every member has executed it. No client waits longer for an instance. */
   keepDecidedMs: 60_000,
   /** The instances dropped in one transaction, and the number of such transactions in one step for one column. */

@@ -5,6 +5,8 @@ import type { Context } from "../core/context.ts";
 /** Once the chain of this store has a link of format 4, no older build takes part here again: RECONFIGURE step 19. */
 export async function moveNames({ store, stop, clock, identity, votingGuard, limits }: Context): Promise<void> {
   if (votingGuard.unverifiedStorage !== null || formatOf(identity.chain.at(-1) ?? null) < 4) return;
-  for (let times = 0; times < limits.moveNamesTimes && !stop.signal.aborted; times++)
-    if (!(await store.moveNames(limits.namesMovedAtOnce)) || clock.busyShare() > limits.pauseFromShare) return;
+  for (let times = 0; times < limits.moveNamesTimes && !stop.signal.aborted; times++) {
+    const hasMoved = await store.moveNames(limits.namesMovedAtOnce, limits.namesWaitingShare);
+    if (!hasMoved || clock.busyShare() > limits.pauseFromShare) return;
+  }
 }

@@ -10,10 +10,10 @@ import { standaloneContext } from "../support/standalone-context.ts";
 import { link } from "../support/wire-examples.ts";
 
 test("names are moved in a cluster of format 4, in several steps on an idle server", async () => {
-  const moved: number[] = [];
+  const moved: unknown[] = [];
   const store = {
     ...openMemoryStore({ disk: createMemoryDisk(), processId: "p" }),
-    moveNames: async (count: number) => moved.push(count) < 3,
+    moveNames: async (count: number, waitingShare?: number) => moved.push([count, waitingShare]) < 3,
   };
   const { ctx } = standaloneContext({ store });
   ctx.votingGuard.setUnverifiedStorage(null);
@@ -27,5 +27,5 @@ test("names are moved in a cluster of format 4, in several steps on an idle serv
   assert.deepEqual(moved, [], "nothing is written while voting is suspended");
   ctx.votingGuard.setUnverifiedStorage(null);
   await moveNames(ctx);
-  assert.deepEqual(moved, Array(3).fill(defaultLimits.namesMovedAtOnce));
+  assert.deepEqual(moved, Array(3).fill([defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare]));
 });

@@ -10,7 +10,7 @@ import type { Key } from "../../protocol/types.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
-import { put } from "./store-harness.ts";
+import { put, putAll } from "./store-harness.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -73,7 +73,7 @@ for (const args of [[], ["--zset-max-listpack-entries", "8"]])
     const [store, model, rng] = [await open("a"), { keys: new Set<string>() }, createRng(`${seed}`)];
     for (let round = 0; round < 120; round++) {
       await change(store, model, rng, round % 60 < 40);
-      await store.moveNames(rng.between(1, 200));
+      await store.moveNames(rng.between(1, 200), rng.pick([0, 1 / 16]));
       if (round % 10 === 9) await compare(store, model, rng);
     }
     assert.ok(model.keys.size > 300, `${model.keys.size} names`);
@@ -102,6 +102,31 @@ test("names after an empty leaf are listed", async (t) => {
   await add("b", 1);
   await store.moveNames(1);
   assert.equal((await store.stateNames({ prefix: "k", after: null, limit: 1_000 })).length, 397);
+});
+
+test("names wait until they are a share of those in leaves, and each step continues where the last one ended", async (t) => {
+  const { redis, open } = await start(t);
+  const store = await open("a");
+  const client = new Redis(redis.url);
+  t.after(() => client.disconnect());
+  const waiting = () => client.zrange(Buffer.from("t\xe9st:s:state", "latin1"), "0", "-1");
+  const add = (keys: readonly string[]) => store.transact(putAll(...keys.map((key) => put(key, "1", 1))));
+  await add(Array.from({ length: 800 }, (_, i) => `${1_000 + i}`));
+  while (await store.moveNames(1)) {}
+  // Each of these belongs in a leaf of its own. Eight are 1 % of 800.
+  const keys = Array.from({ length: 8 }, (_, i) => `${1_050 + 96 * i}a`);
+  await add(keys.slice(1));
+  assert.equal(await store.moveNames(1, 0.01), false);
+  await add(keys.slice(0, 1));
+  assert.equal(await store.moveNames(2, 0.01), true);
+  await add(["1000a"]);
+  assert.equal(await store.moveNames(5), true);
+  assert.deepEqual(await waiting(), ["k1000a", `k${keys[7]}`]);
+  for (const left of [["k1000a"], []]) {
+    assert.equal(await store.moveNames(1), true);
+    assert.deepEqual(await waiting(), left);
+  }
+  assert.equal((await store.summary()).records, 809);
 });
 
 test(`names are moved while they change, by processes that end and a Redis that is killed: SEED=${seed}`, async (t) => {
@@ -148,7 +173,7 @@ test("a key with a name of 16 bytes and a value of 200 takes at most 400 bytes o
       for (let i = first; i < first + together; i++)
         tx.put(put(((i * 2_654_435_761) % 2 ** 32).toString(16).padStart(16, "0"), "x".repeat(200), 1));
     });
-  while (await store.moveNames(defaultLimits.namesMovedAtOnce)) {}
+  while (await store.moveNames(defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare)) {}
   const bytes = ((await used()) - before) / count;
   t.diagnostic(`${bytes.toFixed(0)} bytes`);
   assert.ok(bytes <= 400, `${bytes}`);

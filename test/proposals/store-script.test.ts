@@ -113,7 +113,7 @@ for (const format of [1, 4])
     const stored = (name: string) => client.getBuffer(Buffer.from(PREFIX + name, "latin1"));
     const { listNames, moveNames } = scriptsFor({ prefix: PREFIX, processId: "" });
     const run = ({ source, keys }: Script, ...args: string[]) => client.call("EVAL", source, keys.length, ...keys, ...args);
-    if (format === 4) assert.equal(await run(moveNames, "0"), 1);
+    if (format === 4) assert.equal(await run(moveNames, "0", "0", ""), "");
     const claimKey = Buffer.from(PREFIX + (format === 4 ? SETS.claim : SETS.earlyClaim), "latin1");
     const rng = createRng(`${seed}`);
     for (let i = 0; i < BATCHES; i++) {
@@ -125,7 +125,7 @@ for (const format of [1, 4])
       assert.deepEqual(outcome, await process.memory.commit(batch), `batch ${i}`);
       // A claim ends after a time in Redis and after some batches in memory: here after eight in both, unless the time is over.
       if (i % 8 === 7) await client.del(claimKey);
-      if (format === 4 && rng.chance(0.5)) await run(moveNames, "1");
+      if (format === 4 && rng.chance(0.5)) await run(moveNames, "1", "0", "");
       await client.persist(claimKey);
       const claim = (await client.getBuffer(claimKey))?.toString("latin1").split("\n")[1];
       if (claim === undefined) storage.claim = null;

@@ -1,10 +1,11 @@
--- Moves the first names of the large set to leaves, if it has enough of them. Returns 1 if it has, otherwise 0.
--- ARGV: how many names to move, or a few more
+-- Moves consecutive names of the large set to leaves, if it has enough of them. Returns the name with which the next step should begin, or
+-- nil if there are too few.
+-- ARGV: how many names to move, or a few more; how many must be waiting, as a share of those in leaves; the name to begin with
 local LEAF_MAX, FILLED = 128, 96
 local left, moved = tonumber(ARGV[1]), 0
 local large = redis.pcall('ZCARD', stateKey)
 -- A Redis user that was set up for an older build may not count. It keeps the large set.
-if type(large) == 'table' or large < left then return 0 end
+if type(large) == 'table' or large < left or large < ARGV[2] * (call('GET', countKey) or 0) then return nil end
 if not memberAt(boundsKey, '0') then
   call('ZADD', boundsKey, '0', '\255')
   -- An older build reads this record before it writes anything. Now that fails: it would look for names in the large set only.
@@ -16,9 +17,10 @@ local function newLeaf(bound, names)
   addToLeaf(bound, names)
   call('ZADD', boundsKey, '0', bound)
 end
-while left > 0 do
-  local first = memberAt(stateKey, '0')
-  if not first then break end
+local start = memberAt(stateKey, '0', '[' .. ARGV[3]) or memberAt(stateKey, '0')
+-- The first name that is not moved yet, and the last one that is.
+local first, last = start, nil
+while first and left > 0 do
   local bound = boundAbove(first)
   local leaf = leafOf(bound)
   local size = call('ZCARD', leaf)
@@ -32,16 +34,20 @@ while left > 0 do
     left = left - HALF
   else
     local room = (size < FILLED and FILLED or LEAF_MAX) - size
-    local names = call('ZRANGEBYLEX', stateKey, '-', '(' .. bound, 'LIMIT', '0', room + 1)
+    local names = call('ZRANGEBYLEX', stateKey, '[' .. first, '(' .. bound, 'LIMIT', '0', room + 1)
     local following = table.remove(names, room + 1)
     if size == 0 and following then
       newLeaf(following, names)
     else
       addToLeaf(bound, names)
     end
-    call('ZREMRANGEBYLEX', stateKey, '-', '[' .. names[#names])
+    last = names[#names]
+    first = following or memberAt(stateKey, '0', '(' .. last)
     left, moved = left - #names, moved + #names
   end
 end
-addToCount(moved)
-return 1
+if last then
+  call('ZREMRANGEBYLEX', stateKey, '[' .. start, '[' .. last)
+  addToCount(moved)
+end
+return first or ''

@@ -17,7 +17,7 @@ import { createMaxmemoryCheck, readUsage } from "./maxmemory.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser } from "./probe.ts";
-import { readShort, type Script, scriptsFor } from "./scripts.ts";
+import { readShort, type Script, type Scripts, scriptsFor } from "./scripts.ts";
 import { createSender, type Sender } from "./sender.ts";
 import { parseRedisUrl } from "./url.ts";
 
@@ -82,7 +82,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
 
 type BackendParts = {
   readonly sender: Sender;
-  readonly scripts: ReturnType<typeof scriptsFor>;
+  readonly scripts: Scripts;
   readonly redis: Redis;
   readonly prefix: string;
   readonly processId: string;
@@ -93,6 +93,8 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
   const [open, changes, digest] = [key(SETS.open), key(SETS.changes), key(SETS.digest)];
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
     sender.call(["EVAL", source, keys.length, ...keys, ...args]);
+  /** The steps of the move sweep through the large set, so that each finds the names that have collected for its leaves. */
+  let nextToMove: Buffer = Buffer.alloc(0);
   return {
     database: "Redis",
     processId,
@@ -129,7 +131,11 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
       return sum === null ? 0n : BigInt(`0x${sum.toString("hex")}`);
     },
     stateCount: () => run(scripts.countNames) as Promise<number | null>,
-    moveNames: async (count) => (await run(scripts.moveNames, count)) === 1,
+    async moveNames(count, waitingShare) {
+      const next = (await run(scripts.moveNames, count, waitingShare, nextToMove)) as Buffer | null;
+      nextToMove = next ?? nextToMove;
+      return next !== null;
+    },
     async close() {
       sender.close();
       redis.disconnect();
