@@ -1,11 +1,12 @@
 /** The table of all metrics. The `Meter` takes only these names, and counts measurements under other names. */
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import { Gauge, Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { RECORD_KINDS } from "../../protocol/wire/records.ts";
+import { addRuntimeMetrics } from "./runtime-metrics.ts";
+import { createCounter, createHistogram, type Labels, type Recorder } from "./series.ts";
 
-type Labels = Readonly<Record<string, string>>;
 type MetricSpec = { readonly help: string; readonly labels: readonly string[] } & (
   | {
       readonly type: "counter";
@@ -133,40 +134,29 @@ export type Metrics = { readonly meter: Meter; readonly registry: Registry };
  */
 export function createMetrics(report: () => ReplicaReport | null, storeTakesWrites: () => boolean = () => true): Metrics {
   const registry = new Registry();
-  collectDefaultMetrics({ register: registry });
+  addRuntimeMetrics(registry);
   const recorders = { counter: new Map<string, Recorder>(), histogram: new Map<string, Recorder>() };
   for (const [name, spec] of Object.entries<MetricSpec>(METRICS)) recorders[spec.type].set(name, register(registry, name, spec));
   registerGauges(registry, report, storeTakesWrites);
 
   /** A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail. */
-  const add = (type: MetricSpec["type"], name: string, labels: Labels, value: number) => {
-    const recorder = recorders[type].get(name);
-    if (recorder !== undefined && hasExactly(labels, recorder.labels) && value >= 0 && value < Infinity) recorder.record(labels, value);
-    else recorders.counter.get("epoxy_meter_unknown_total")?.record({ name }, 1);
+  const add = (record: Recorder | undefined, name: string, labels: Labels, value: number) => {
+    const isRecorded = record !== undefined && value >= 0 && value < Infinity && record(labels, value);
+    if (!isRecorded) recorders.counter.get("epoxy_meter_unknown_total")?.({ name }, 1);
   };
   const meter: Meter = {
-    count: (name, labels = NO_LABELS, by = 1) => add("counter", name, labels, by),
-    observe: (name, value, labels = NO_LABELS) => add("histogram", name, labels, value),
+    count: (name, labels = NO_LABELS, by = 1) => add(recorders.counter.get(name), name, labels, by),
+    observe: (name, value, labels = NO_LABELS) => add(recorders.histogram.get(name), name, labels, value),
   };
   return { meter, registry };
 }
 
-type Recorder = { readonly labels: readonly string[]; record(labels: Labels, value: number): void };
-
 function register(registry: Registry, name: string, spec: MetricSpec): Recorder {
-  const config = { name, help: spec.help, labelNames: spec.labels, registers: [registry] };
-  if (spec.type === "histogram") {
-    const histogram = new Histogram({ ...config, buckets: [...spec.buckets] });
-    return { labels: spec.labels, record: (labels, value) => histogram.observe(labels, value) };
-  }
-  const counter = new Counter(config);
-  for (const labels of spec.known ?? []) counter.inc(labels, 0);
-  return { labels: spec.labels, record: (labels, value) => counter.inc(labels, value) };
-}
-
-/** prom-client throws on an unknown label, and starts a separate series when one is missing. */
-function hasExactly(labels: Labels, names: readonly string[]): boolean {
-  return Object.keys(labels).length === names.length && names.every((name) => labels[name] !== undefined);
+  const config = { name, help: spec.help, labelNames: spec.labels };
+  if (spec.type === "histogram") return createHistogram(registry, config, spec.buckets);
+  const count = createCounter(registry, config);
+  for (const labels of spec.known ?? []) count(labels, 0);
+  return count;
 }
 
 /** @param temporalIsReachable called when the metrics are scraped */
