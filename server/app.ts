@@ -1,36 +1,38 @@
 /** The public API. It does not listen by itself: run-server.ts does, and tests inject requests. */
+
 import swagger from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
 import type { Tls } from "./access/certificates.ts";
-import { addHostCheck } from "./access/hosts.ts";
+import { addGuards } from "./access/guards.ts";
+import { refuseOtherSites } from "./access/hosts.ts";
 import { type Live, live } from "./access/live.ts";
-import { addOrigins } from "./access/origins.ts";
-import { addTokenCheck } from "./access/tokens.ts";
+import { acceptPreflights, addOrigins } from "./access/origins.ts";
+import { requireToken } from "./access/tokens.ts";
 import { createOthers } from "./console/others.ts";
-import { addEarlyRefusal, createAdmission } from "./http/admission.ts";
+import { type Admission, createAdmission, shedLoad } from "./http/admission.ts";
 import type { AppDeps } from "./http/app-deps.ts";
-import { addHostHeaderCheck, createApp, forbidCaching } from "./http/base-app.ts";
+import { createApp, forbidCaching, requireOneHost } from "./http/base-app.ts";
 import { addConnectionClose } from "./http/closing.ts";
-import { addClusterHeader, refuseOtherClusters } from "./http/cluster-check.ts";
-import { ignoredHeaderError } from "./http/conditions.ts";
-import { addNotFound, createErrorHandler, ignoreExpectations } from "./http/errors.ts";
-import { addJsonParser } from "./http/json-body.ts";
+import { clusterHeader, refuseOtherClusters } from "./http/cluster-check.ts";
+import { refuseIgnoredHeaders } from "./http/conditions.ts";
+import { createErrorHandler, ignoreExpectations, refuseUnknownRoutes } from "./http/errors.ts";
+import { addJsonParser, ignoreTypeOfEmptyBody } from "./http/json-body.ts";
 import { addBodyDrain } from "./http/leftover-bodies.ts";
-import { addPipelineBound } from "./http/pipelining.ts";
-import { onRequestEnd, type RequestObserver } from "./http/request-end.ts";
+import { boundPipelining } from "./http/pipelining.ts";
+import { type RequestObserver, reportRequestEnds } from "./http/request-end.ts";
 import { slowRequestLog } from "./http/slow-requests.ts";
-import { addTimeHeader } from "./http/time-header.ts";
-import { addBodyCheck } from "./http/whole-bodies.ts";
+import { timeHeader } from "./http/time-header.ts";
+import { requireWholeBody } from "./http/whole-bodies.ts";
 import { addBackupRoute } from "./routes/backup.ts";
 import { addClusterRoutes } from "./routes/cluster.ts";
 import { addConsoleRoutes } from "./routes/console.ts";
 import { addDocsRoutes } from "./routes/docs.ts";
 import { addHealthRoutes } from "./routes/health.ts";
 import { addInstanceRoutes } from "./routes/instances.ts";
-import { addKvRoutes, hideKey } from "./routes/kv.ts";
+import { addKvRoutes, hideKey, ignoreTypeOfValue } from "./routes/kv.ts";
 import { addLeaseRoutes } from "./routes/leases.ts";
 import { addListRoutes } from "./routes/lists.ts";
-import { addMultiplexedRoute, MULTIPLEXED_PATH } from "./routes/multiplexed.ts";
+import { addMultiplexedRoute, advertiseMultiplexing, MULTIPLEXED_PATH } from "./routes/multiplexed.ts";
 import { addProposalRoutes } from "./routes/proposals.ts";
 import { addReadsRoute } from "./routes/reads.ts";
 import { addWatchRoute } from "./routes/watch/watch.ts";
@@ -58,26 +60,19 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
     },
   });
   app.setErrorHandler(createErrorHandler(deps));
-  forbidCaching(app);
-  addClusterHeader(app, deps.replica);
-  addTimeHeader(app, deps.replica);
-  addOrigins(app, deps.allowedOrigins);
-  addHostHeaderCheck(app);
-  addPipelineBound(app);
   addBodyDrain(app);
   addConnectionClose(app, deps.isDraining);
   ignoreExpectations(app);
-  refuseOtherClusters(app, deps.replica);
-  addNotFound(app);
   addJsonParser(app);
-  addTokenCheck(app, deps.tokens);
-  addHostCheck(app, deps);
-  addBodyCheck(app);
-  app.addHook("onRequest", ({ method, routeOptions, headers }, _reply, done) =>
-    done(ignoredHeaderError(method, routeOptions.url, headers)),
-  );
-  const observers = [requestCount(deps), slowRequestLog(app, deps, STREAMS)];
-  onRequestEnd(app, observers);
+  const admission = createAdmission({
+    clock: deps.clock,
+    inFlightMax: deps.inFlightMax,
+    inFlightMin: deps.limits.inFlightMin,
+    waitMaxMs: deps.limits.overloadWaitMs,
+    busyFromShare: deps.limits.overloadFromShare,
+  });
+  const shared = { admission, observers: [requestCount(deps), slowRequestLog(app, deps, STREAMS)] };
+  guardRequests(app, deps, shared);
   app.register(swagger, {
     openapi: {
       info: { title: "Epoxy", description: "Geo-distributed, strongly consistent key-value store", version: "1" },
@@ -88,24 +83,41 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
       schema: route.config?.scope === undefined ? schema : { ...schema, security: [{ token: [] }] },
     }),
   });
-  app.register(async (scope) => addRoutes(scope, deps, observers));
+  app.register(async (scope) => addRoutes(scope, deps, shared));
   return app;
 }
 
-async function addRoutes(app: FastifyInstance, deps: AppDeps, observers: readonly RequestObserver[]): Promise<void> {
-  const admission = createAdmission({
-    clock: deps.clock,
-    inFlightMax: deps.inFlightMax,
-    inFlightMin: deps.limits.inFlightMin,
-    waitMaxMs: deps.limits.overloadWaitMs,
-    busyFromShare: deps.limits.overloadFromShare,
-  });
+type Shared = { readonly admission: Admission; readonly observers: readonly RequestObserver[] };
+
+/** A request with several faults gets the refusal of the first guard that finds one. */
+function guardRequests(app: FastifyInstance, deps: AppDeps, { admission, observers }: Shared): void {
+  // The headers that every response has, including a refusal.
+  addGuards(app, [forbidCaching, clusterHeader(deps.replica), timeHeader(deps.replica)]);
+  addOrigins(app, deps.allowedOrigins);
+  addGuards(app, [
+    acceptPreflights(deps.allowedOrigins),
+    requireOneHost,
+    boundPipelining(),
+    refuseOtherClusters(deps.replica),
+    refuseUnknownRoutes(app),
+    ignoreTypeOfEmptyBody,
+    requireToken(app, deps.tokens),
+    refuseOtherSites(deps),
+    requireWholeBody,
+    refuseIgnoredHeaders,
+    reportRequestEnds(app, observers),
+    shedLoad(admission),
+    ignoreTypeOfValue,
+    advertiseMultiplexing,
+  ]);
+}
+
+async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, observers }: Shared): Promise<void> {
   // Routes parse queries and parameters from the raw URL, since Fastify decodes them as UTF-8. Their schemas only document them.
   const noCheck = () => true;
   app.addHook("onRoute", (route) => {
     if (route.schema?.body === undefined && route.validatorCompiler === undefined) route.validatorCompiler = () => noCheck;
   });
-  addEarlyRefusal(app, admission);
   const others = createOthers(deps);
   app.addHook("onClose", () => others.close());
   addProposalRoutes(app, deps, admission);

@@ -1,12 +1,14 @@
 /** A worker's health and metrics over HTTP. It does not listen by itself: run-worker.ts does, and tests inject requests. */
+
 import type { FastifyInstance } from "fastify";
 import type { Tls } from "./access/certificates.ts";
-import { addHostCheck } from "./access/hosts.ts";
+import { addGuards } from "./access/guards.ts";
+import { refuseOtherSites } from "./access/hosts.ts";
 import { type Live, live } from "./access/live.ts";
-import { addTokenCheck } from "./access/tokens.ts";
+import { requireToken } from "./access/tokens.ts";
 import type { AppDeps } from "./http/app-deps.ts";
-import { addHostHeaderCheck, createApp, forbidCaching } from "./http/base-app.ts";
-import { addNotFound, createErrorHandler } from "./http/errors.ts";
+import { createApp, forbidCaching, requireOneHost } from "./http/base-app.ts";
+import { createErrorHandler, refuseUnknownRoutes } from "./http/errors.ts";
 import { addHealthRoutes, type HealthDeps } from "./routes/health.ts";
 
 export function buildWorkerApp(
@@ -15,11 +17,7 @@ export function buildWorkerApp(
 ): FastifyInstance {
   const app = createApp(deps, tls, { forceCloseConnections: true });
   app.setErrorHandler(createErrorHandler(deps));
-  forbidCaching(app);
-  addHostHeaderCheck(app);
-  addNotFound(app);
-  addTokenCheck(app, deps.tokens);
-  addHostCheck(app, deps);
+  addGuards(app, [forbidCaching, requireOneHost, refuseUnknownRoutes(app), requireToken(app, deps.tokens), refuseOtherSites(deps)]);
   addHealthRoutes(app, deps);
   return app;
 }

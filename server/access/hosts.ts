@@ -2,9 +2,11 @@
  * Protects a port without authentication from DNS rebinding and cross-site request forgery. Any local process may use the port, but a page
  * of another site in a local browser may not, even if that page is served from another port of this machine.
  */
+
 import { isIP } from "node:net";
-import type { FastifyBaseLogger, FastifyInstance } from "fastify";
+import type { FastifyBaseLogger } from "fastify";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Guard } from "./guards.ts";
 import type { Live } from "./live.ts";
 import { isAllowedOrigin, type Origins } from "./origins.ts";
 import type { ApiToken } from "./tokens.ts";
@@ -28,22 +30,29 @@ type Open = {
   readonly log: FastifyBaseLogger;
 };
 
-export function addHostCheck(app: FastifyInstance, { hosts, tokens, allowedOrigins, log }: Open): void {
+export function refuseOtherSites({ hosts, tokens, allowedOrigins, log }: Open): Guard {
   const { names, takesOthers } = hosts;
   const warned = new Set<string>();
   const isOurs = (name: string) =>
     isIP(name) !== 0 ||
     PRIVATE_NAME.test(name) ||
     names.some((allowed) => allowed === name || (allowed.startsWith(".") && name.endsWith(allowed)));
-  app.addHook("onRequest", async ({ method, headers }) => {
-    if (tokens.now().length > 0) return;
-    const name = hostname(headers.host ?? "localhost");
-    if (!isOurs(name)) {
-      const unknown = `a request is for the host ${JSON.stringify(name.slice(0, 80))}, which is not a name of this server: if it is one, add it to allowedHosts`;
-      if (!takesOthers) throw new EpoxyError("forbidden", unknown);
-      if (!warned.has(name) && warned.size < WARNINGS_MAX) log.warn({}, unknown);
-      warned.add(name);
+  /** The last Host header that named this server. Clients repeat it, so it is parsed once. */
+  let knownHost = "localhost";
+  const checkHost = (host: string): void => {
+    const name = hostname(host);
+    if (isOurs(name)) {
+      knownHost = host;
+      return;
     }
+    const unknown = `a request is for the host ${JSON.stringify(name.slice(0, 80))}, which is not a name of this server: if it is one, add it to allowedHosts`;
+    if (!takesOthers) throw new EpoxyError("forbidden", unknown);
+    if (!warned.has(name) && warned.size < WARNINGS_MAX) log.warn({}, unknown);
+    warned.add(name);
+  };
+  return ({ method, headers }) => {
+    if (tokens.now().length > 0) return;
+    if (headers.host !== undefined && headers.host !== knownHost) checkHost(headers.host);
     // Browsers hide the response from other sites, so only unsafe methods are refused. Links to the console still work.
     if (method === "GET" || method === "HEAD") return;
     // Sec-Fetch-Site is reliable even if a proxy has rewritten Host.
@@ -54,16 +63,14 @@ export function addHostCheck(app: FastifyInstance, { hosts, tokens, allowedOrigi
       "forbidden",
       "a page of another site sent this request from a browser: that needs a token, and this server has none. If the site is yours, add it to allowedOrigins",
     );
-  });
+  };
 }
 
 /** Blocks browsers from the peer port. Browsers send one of these headers with every POST, and peers send neither. */
-export function refuseBrowsers(app: FastifyInstance): void {
-  app.addHook("onRequest", async ({ headers }) => {
-    if (headers.origin !== undefined || headers["sec-fetch-site"] !== undefined)
-      throw new EpoxyError("forbidden", "this port is for datacenters, and the request comes from a browser");
-  });
-}
+export const refuseBrowsers: Guard = ({ headers }) => {
+  if (headers.origin !== undefined || headers["sec-fetch-site"] !== undefined)
+    throw new EpoxyError("forbidden", "this port is for datacenters, and the request comes from a browser");
+};
 
 /** Some proxies pass Host on without its port. */
 function isOwnPage(

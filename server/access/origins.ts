@@ -1,6 +1,8 @@
 /** CORS: the origins whose pages may use the API from a browser, beside its own. */
+
 import cors from "@fastify/cors";
 import type { FastifyInstance } from "fastify";
+import type { Guard } from "./guards.ts";
 import type { Live } from "./live.ts";
 
 /** In lower case: an origin such as `https://app.example`, a wildcard such as `https://*.example.org`, or `*` for all. */
@@ -18,7 +20,7 @@ function matches(allowed: string, origin: string): boolean {
   return /^[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(origin.slice(before.length, -after.length));
 }
 
-/** Call it before any hook that may refuse a request: a page cannot read a refusal without these headers either. */
+/** Call it before adding any guard that may refuse a request: a page cannot read a refusal without these headers either. */
 export function addOrigins(app: FastifyInstance, origins: Origins): void {
   // Without `allowedHeaders` a page may send any header. The server ignores those that it does not know.
   app.register(cors, {
@@ -32,10 +34,12 @@ export function addOrigins(app: FastifyInstance, origins: Origins): void {
     strictPreflight: false,
     preflightContinue: true,
   });
-  // A preflight carries no token, so it ends here.
-  app.addHook("onRequest", ({ method, headers }, reply, done) => {
+}
+
+/** A preflight carries no token, so it ends here. */
+export function acceptPreflights(origins: Origins): Guard {
+  return ({ method, headers }, reply) => {
     const isPreflight = method === "OPTIONS" && headers["access-control-request-method"] !== undefined;
-    if (isPreflight && isAllowedOrigin(origins, headers.origin)) void reply.code(204).send();
-    else done();
-  });
+    return isPreflight && isAllowedOrigin(origins, headers.origin) ? reply.code(204).send() : undefined;
+  };
 }

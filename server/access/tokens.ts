@@ -1,8 +1,10 @@
 /** Checks the bearer tokens of the public API. Without configured tokens the API is open, which settings.ts allows only in a few cases. */
-import { createHash, timingSafeEqual } from "node:crypto";
+
+import { hash, timingSafeEqual } from "node:crypto";
 import type { FastifyInstance } from "fastify";
 import { unwrapped } from "../../input/unwrapped.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Guard } from "./guards.ts";
 import type { Live } from "./live.ts";
 import type { Secret } from "./secret.ts";
 
@@ -32,17 +34,16 @@ declare module "fastify" {
  * `checksKeys`, the token must have the scope for all keys. Without configured tokens every route is open, and only hosts.ts guards against
  * cross-site requests.
  */
-export function addTokenCheck(app: FastifyInstance, tokens: Live<readonly ApiToken[]>): void {
+export function requireToken(app: FastifyInstance, tokens: Live<readonly ApiToken[]>): Guard {
   const permissionsOf = createTokenCheck(tokens);
   // Fastify shares the initial value between requests. Routes without a scope never read it.
   app.decorateRequest("permissions", null as unknown as TokenPermissions);
-  app.addHook("onRequest", async (request) => {
-    const { scope, checksKeys = false } = request.routeOptions.config;
+  return (request, _reply, { scope, checksKeys = false }) => {
     if (scope === undefined) return;
     request.permissions = permissionsOf(request.headers.authorization);
     if (checksKeys) checkScope(request.permissions, scope);
     else checkPermission(request.permissions, scope, "");
-  });
+  };
 }
 
 /** Whether the permissions grant `scope` for this key, or for all keys with this prefix. */
@@ -75,7 +76,7 @@ function textOf(bytes: string): string {
 
 /** @returns a function that maps an Authorization header to its permissions. It throws EpoxyError unauthenticated */
 function createTokenCheck(tokens: Live<readonly ApiToken[]>): (authorization: string | undefined) => TokenPermissions {
-  const sha256 = (text: string): Buffer => createHash("sha256").update(text).digest();
+  const sha256 = (text: string): Buffer => hash("sha256", text, "buffer");
   const hashesOf = (spelling: (text: string) => string) =>
     tokens.now().map((permission) => ({ permission, hash: sha256(spelling(permission.token.reveal())) }));
   const hashAll = () => ({ exact: hashesOf((text) => text), withoutQuotes: hashesOf(unwrapped) });
@@ -86,7 +87,7 @@ function createTokenCheck(tokens: Live<readonly ApiToken[]>): (authorization: st
   /** Compares with every token, even after a match, to prevent timing attacks. */
   const matching = (text: string, hashes: typeof known.exact): TokenPermissions => {
     const given = sha256(text);
-    return hashes.filter(({ hash }) => timingSafeEqual(hash, given)).map(({ permission }) => permission);
+    return hashes.filter((each) => timingSafeEqual(each.hash, given)).map(({ permission }) => permission);
   };
   return (authorization) => {
     if (known.exact.length === 0) return EVERYTHING;

@@ -1,7 +1,8 @@
 /** Admission control. An overloaded server sheds some requests at once, instead of serving all of them too late. */
-import type { FastifyInstance } from "fastify";
+
 import type { Clock } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";
 
 /** "cheap": the request needs only this datacenter's store. "shared": it also needs other datacenters. */
@@ -47,10 +48,11 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
 
   function change(by: 1 | -1, commands: number): void {
     const nowMs = clock.monotonicMs();
-    fewest.add(nowMs, inFlight.commands);
+    const before = inFlight.commands;
     inFlight.requests += by;
     inFlight.commands += by * commands;
-    fewest.add(nowMs, inFlight.commands);
+    fewest.add(nowMs, Math.min(before, inFlight.commands));
+    if (by === -1 && commands > 0) completed.add(nowMs, commands);
   }
 
   function waitMs(): number {
@@ -83,7 +85,6 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
         return await work();
       } finally {
         change(-1, counted);
-        if (counted > 0) completed.add(clock.monotonicMs(), counted);
       }
     },
   };
@@ -93,13 +94,11 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
  * Sheds load before the body is read. An overloaded server refuses many requests, so each refusal must be cheap. Applies to routes with
  * `cost` in their config.
  */
-export function addEarlyRefusal(app: FastifyInstance, admission: Admission): void {
-  app.addHook("onRequest", (request, reply, done) => {
-    const { cost } = request.routeOptions.config;
+export function shedLoad(admission: Admission): Guard {
+  return (request, reply, { cost }) => {
     const refused = cost === undefined ? null : admission.refusal(cost(request.originalUrl));
-    if (refused === null) return done();
-    void sendError(reply, refused);
-  });
+    return refused === null ? undefined : sendError(reply, refused);
+  };
 }
 
 function overloaded(message: string, waitMs: number): Refusal {
@@ -130,7 +129,9 @@ function createWindow(slotCount: number, combine: (a: number, b: number) => numb
     /** undefined when nothing was added. */
     of(nowMs: number): number | undefined {
       indexAt(nowMs);
-      return slots.length === 0 ? undefined : slots.map(({ value }) => value).reduce((a, b) => combine(a, b));
+      let all: number | undefined;
+      for (const { value } of slots) all = all === undefined ? value : combine(all, value);
+      return all;
     },
   };
 }

@@ -1,9 +1,11 @@
 /** What the three Fastify applications have in common: the public API, the peers' port and a worker's metrics. */
+
 import type { ServerOptions } from "node:http";
 import type { Server } from "node:https";
 import { type FastifyBaseLogger, type FastifyInstance, type FastifyServerOptions, fastify, LogController } from "fastify";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Tls } from "../access/certificates.ts";
+import type { Guard } from "../access/guards.ts";
 import type { Live } from "../access/live.ts";
 import { asEpoxyError, handleClientError, sendError } from "./errors.ts";
 import { API_CLIENTS, addTls, type ClientPolicy, httpsOptions } from "./tls.ts";
@@ -11,13 +13,8 @@ import { API_CLIENTS, addTls, type ClientPolicy, httpsOptions } from "./tls.ts";
 /** Caches store some responses by default, and a cached read would be stale. */
 export const NO_STORE = { "cache-control": "no-store" };
 
-/** Sets `NO_STORE` on every response. A route can override it. Call it before any hook that may refuse a request. */
-export function forbidCaching(app: FastifyInstance): void {
-  app.addHook("onRequest", (_request, reply, done) => {
-    reply.headers(NO_STORE);
-    done();
-  });
-}
+/** Sets `NO_STORE` on every response. A route can override it. It must precede any guard that may refuse a request. */
+export const forbidCaching: Guard = (_request, reply) => void reply.headers(NO_STORE);
 
 type BaseDeps = {
   readonly log: FastifyBaseLogger;
@@ -53,11 +50,9 @@ function baseOptions({ log, requestTimeoutMs }: BaseDeps) {
 }
 
 /** A request of HTTP/1.1 has exactly one Host header (RFC 9112, section 3.2). A proxy may have looked at another one than this server. */
-export function addHostHeaderCheck(app: FastifyInstance): void {
-  app.addHook("onRequest", ({ raw: { httpVersion, rawHeaders } }, _reply, done) => {
-    let hosts = 0;
-    for (let i = 0; i < rawHeaders.length; i += 2) if (rawHeaders[i]?.toLowerCase() === "host") hosts++;
-    const isRight = hosts === 1 || (hosts === 0 && httpVersion === "1.0");
-    done(isRight ? undefined : new EpoxyError("badRequest", `a request must have one Host header, not ${hosts}`));
-  });
-}
+export const requireOneHost: Guard = ({ raw: { httpVersion, rawHeaders } }) => {
+  let hosts = 0;
+  for (let i = 0; i < rawHeaders.length; i += 2) if (rawHeaders[i]?.length === 4 && rawHeaders[i]?.toLowerCase() === "host") hosts++;
+  if (hosts === 1 || (hosts === 0 && httpVersion === "1.0")) return;
+  throw new EpoxyError("badRequest", `a request must have one Host header, not ${hosts}`);
+};

@@ -1,8 +1,10 @@
 /** The headers If-Match and If-None-Match as RFC 9110 has them (sections 8.8.3 and 13). The tag of a value is its version. */
+
 import type { IncomingHttpHeaders } from "node:http";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Expectation } from "../../protocol/types.ts";
+import type { Guard } from "../access/guards.ts";
 import { expected } from "./json.ts";
 
 /** `version` is null for a tag that Epoxy never gives. */
@@ -40,7 +42,8 @@ function versionsOf(tags: readonly Tag[], comparison: "strong" | "weak"): number
 
 /** The condition of a PUT or DELETE; null without one. @throws EpoxyError badRequest */
 export function conditionOf(headers: IncomingHttpHeaders): Expectation | null {
-  const [match, none] = [parse("If-Match", headers["if-match"]), parse("If-None-Match", headers["if-none-match"])];
+  const match = parse("If-Match", headers["if-match"]);
+  const none = parse("If-None-Match", headers["if-none-match"]);
   if (match !== null && none !== null) throw new EpoxyError("badRequest", "If-Match and If-None-Match cannot be given together");
   if (none === "*") return { kind: "oneOf", values: [null] };
   if (match === "*") return { kind: "listed", isListed: false, values: [null], versions: [] };
@@ -64,19 +67,24 @@ function parse(name: string, text: string | undefined): Tags | null {
   return tags;
 }
 
-const ONE_KEY_ROUTE = "/v1/kv/*";
+export const ONE_KEY_ROUTE = "/v1/kv/*";
 /** Other routes write no key, so a lease that a client sends with every request is harmless there. */
 const MANY_KEYS_ROUTES: ReadonlySet<string> = new Set(["/v1/kv", "/v1/proposals", "/v1/joined"]);
 
-/** The error for a write with a condition or a lease in a header that its route would ignore; undefined for any other request. */
-export function ignoredHeaderError(method: string, route: string | undefined, headers: IncomingHttpHeaders): EpoxyError | undefined {
+export const refuseIgnoredHeaders: Guard = ({ method, headers }, _reply, { url }) => void checkIgnoredHeaders(method, url, headers);
+
+/** @throws EpoxyError badRequest for a write with a condition or a lease in a header that its route would ignore */
+export function checkIgnoredHeaders(method: string, route: string | undefined, headers: IncomingHttpHeaders): void {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS" || route === "/v1/reads";
-  if (isRead || route === undefined || route === ONE_KEY_ROUTE) return undefined;
-  const names = MANY_KEYS_ROUTES.has(route) ? ["If-Match", "If-None-Match", "Epoxy-Lease"] : ["If-Match", "If-None-Match"];
-  const name = names.find((each) => headers[each.toLowerCase()] !== undefined);
-  if (name === undefined) return undefined;
-  const message = `${method} ${route} does not support the header ${name}, so nothing was done: it applies only to /v1/kv/{key}. In a proposal, give the condition or lease in the command`;
-  return new EpoxyError("badRequest", message, { where: `header ${name}` });
+  if (isRead || route === undefined || route === ONE_KEY_ROUTE) return;
+  if (headers["if-match"] !== undefined) throw unsupported(method, route, "If-Match");
+  if (headers["if-none-match"] !== undefined) throw unsupported(method, route, "If-None-Match");
+  if (headers["epoxy-lease"] !== undefined && MANY_KEYS_ROUTES.has(route)) throw unsupported(method, route, "Epoxy-Lease");
+}
+
+function unsupported(method: string, route: string, header: string): EpoxyError {
+  const message = `${method} ${route} does not support the header ${header}, so nothing was done: it applies only to /v1/kv/{key}. In a proposal, give the condition or lease in the command`;
+  return new EpoxyError("badRequest", message, { where: `header ${header}` });
 }
 
 /** A hint for a client whose If-Match fails because a proxy has weakened its ETag; "" if there is no weak tag. */
@@ -91,7 +99,8 @@ export function weakTag({ "if-match": match }: IncomingHttpHeaders): string {
  * @throws EpoxyError preconditionFailed
  */
 export function statusOfRead(headers: IncomingHttpHeaders, version: number): 200 | 304 {
-  const [match, none] = [tagsOf(headers["if-match"]), tagsOf(headers["if-none-match"])];
+  const match = tagsOf(headers["if-match"]);
+  const none = tagsOf(headers["if-none-match"]);
   if (match !== null && match !== "*" && !versionsOf(match, "strong").includes(version))
     throw new EpoxyError("preconditionFailed", `the key has version ${version}${weakTag(headers)}`, { version });
   return none === "*" || (none !== null && versionsOf(none, "weak").includes(version)) ? 304 : 200;

@@ -1,4 +1,5 @@
 /** Error responses: {"error":{"code","message",…}}, with the codes of protocol/errors.ts. */
+
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { FastifyBaseLogger, FastifyError, FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
@@ -8,6 +9,7 @@ import { type Random, StoreInDoubt } from "../../proposals/ports.ts";
 import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
+import type { Guard, Route } from "../access/guards.ts";
 import type { RouteRequest } from "./request.ts";
 
 export type ErrorBody = { readonly error: { readonly code: ErrorCode; readonly message: string; readonly [detail: string]: unknown } };
@@ -113,12 +115,15 @@ export function createErrorHandler(deps: { readonly random: Random; readonly log
 const CORS_ROUTE = "*";
 
 /** The pattern of the request's route; undefined if the API has none for its method and path. */
-export function routeOf({ routeOptions: { url } }: FastifyRequest): string | undefined {
+export function routeOf({ url }: Pick<Route, "url">): string | undefined {
   return url === CORS_ROUTE ? undefined : url;
 }
 
-/** Responds with 405 when the path exists for other methods, otherwise with 404. Call it before the routes are registered. */
-export function addNotFound(app: FastifyInstance): void {
+/**
+ * Responds with 405 when the path exists for other methods, otherwise with 404. It is a guard, so that an invalid body cannot mask either.
+ * Call it before the routes are registered.
+ */
+export function refuseUnknownRoutes(app: FastifyInstance): Guard {
   const known: { readonly path: RegExp; readonly methods: Set<string> }[] = [];
   app.addHook("onRoute", (route) => {
     if (route.url === CORS_ROUTE) return;
@@ -133,17 +138,15 @@ export function addNotFound(app: FastifyInstance): void {
     new EpoxyError("notFound", "there is nothing at this path; see /docs", { path: url.split("?", 1)[0]?.slice(0, PATH_SHOWN) });
   // For routes that find out themselves that there is nothing, such as the pictures of /docs.
   app.setNotFoundHandler((request, reply) => sendError(reply, nothing(request)));
-  // Runs before the body is read, so that an invalid body cannot mask the 404 or 405.
-  app.addHook("onRequest", async (request, reply) => {
-    // `is404` first, because Fastify builds `routeOptions` on every access.
-    if (!request.is404 && (request.method !== "OPTIONS" || routeOf(request) !== undefined)) return;
+  return (request, reply, matched) => {
+    if (routeOf(matched) !== undefined) return;
     const path = request.url.split("?", 1)[0] ?? "";
     const methods = new Set(known.filter((route) => route.path.test(path)).flatMap((route) => [...route.methods]));
     if (methods.size === 0) return sendError(reply, nothing(request));
     const allowed = [...methods].sort().join(", ");
     reply.header("allow", allowed);
     return sendError(reply, new EpoxyError("methodNotAllowed", `this path takes ${allowed}`));
-  });
+  };
 }
 
 /** Ignores Expect headers other than `100-continue`. Node would refuse them with an empty response. */

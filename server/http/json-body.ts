@@ -1,4 +1,5 @@
 /** Parses JSON bodies. They must be valid UTF-8, because silently replacing other bytes would turn one key into another. */
+
 import { isUtf8 } from "node:buffer";
 import type { FastifyInstance } from "fastify";
 import { decodeText } from "../../input/decode.ts";
@@ -6,32 +7,42 @@ import { InputError } from "../../input/input-error.ts";
 import { parseJson } from "../../input/json.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
+import type { Guard } from "../access/guards.ts";
 
 /** Locating a syntax error is a hundred times slower than parsing. Longer bodies come from programs, which do not need the position. */
 const EXPLAINED_BYTES_MAX = 64 * 1024;
 
 const [QUOTE, BACKSLASH, COMMA, BRACKET, BRACE] = Buffer.from('"\\,[{');
 
+/** `curl -d ''` sends an empty body with the content type of a form. */
+export const ignoreTypeOfEmptyBody: Guard = ({ headers }) => {
+  if (headers["content-length"] === "0") delete headers["content-type"];
+};
+
 export function addJsonParser(app: FastifyInstance): void {
-  // `curl -d ''` sends an empty body with the content type of a form.
-  app.addHook("onRequest", (request, _reply, done) => {
-    if (request.headers["content-length"] === "0") delete request.headers["content-type"];
-    done();
-  });
   // This parser skips a byte-order mark.
   const parse = app.getDefaultJsonParser("error", "error");
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("application/json", { parseAs: "buffer" }, (request, body: Buffer, done) => {
     if (body.length === 0) return done(null, undefined);
     if (!isUtf8(body)) return done(refusal(body), undefined);
-    if (hasTooManyParts(body)) return done(tooManyParts(), undefined);
-    return parse(request, body.toString("utf8"), (error, value) => done(error === null ? null : refusal(body), value));
+    const text = body.toString("utf8");
+    if (mayHaveTooManyParts(text) && hasTooManyParts(body)) return done(tooManyParts(), undefined);
+    return parse(request, text, (error, value) => done(error === null ? null : refusal(body), value));
   });
+}
+
+/** Counts all brackets and commas, including the quoted ones. `indexOf` is several times faster than a loop over the bytes. */
+function mayHaveTooManyParts(text: string): boolean {
+  if (text.length <= fixedLimits.jsonPartsMax) return false;
+  let parts = 0;
+  for (const char of ",[{")
+    for (let at = text.indexOf(char); at !== -1; at = text.indexOf(char, at + 1)) if (++parts > fixedLimits.jsonPartsMax) return true;
+  return false;
 }
 
 /** Counts brackets and commas outside of quotes. That takes a hundredth of the time that parsing a body full of them takes. */
 function hasTooManyParts(body: Buffer): boolean {
-  if (body.length <= fixedLimits.jsonPartsMax) return false;
   let parts = 0;
   let isQuoted = false;
   for (let at = 0; at < body.length; at++) {

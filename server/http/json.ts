@@ -25,21 +25,19 @@ export function valueToJson(value: Bytes | null): JsonBytes | null {
 }
 
 export function keyToJson(key: Key): JsonBytes {
-  return bytesToJson(Buffer.from(key, "latin1"));
+  return ASCII.test(key) ? key : bytesToJson(Buffer.from(key, "latin1"));
 }
 
 /** @throws EpoxyError badRequest */
 export function bytesFromJson(json: unknown, where: string): Buffer {
   if (typeof json === "string") {
     // A lone surrogate has no UTF-8 form. Buffer would replace it by another character without an error.
-    if (!ASCII.test(json) && /\p{Surrogate}/u.test(json))
-      throw expected(where, 'text that has a UTF-8 form; give other bytes as {"base64":"…"}');
+    if (/\p{Surrogate}/u.test(json)) throw expected(where, 'text that has a UTF-8 form; give other bytes as {"base64":"…"}');
     return Buffer.from(json, "utf8");
   }
   if (typeof json === "object" && json !== null && !Array.isArray(json)) {
-    const [name, ...others] = Object.keys(json);
     const { base64 } = json as { base64?: unknown };
-    if (name === "base64" && others.length === 0 && typeof base64 === "string") {
+    if (typeof base64 === "string" && Object.keys(json).length === 1) {
       const bytes = Buffer.from(base64, "base64");
       // Only the canonical form is taken, since Buffer skips characters that are not base64.
       if (bytes.toString("base64") === base64) return bytes;
@@ -77,8 +75,10 @@ export function checkKey(bytes: string, where: string): Key {
   return bytes as Key;
 }
 
+type Entry = Omit<KeyState, "lease"> & { readonly key: Key; readonly lease?: LeaseId | undefined };
+
 /** A key as every route shows it. JSON leaves the lease out where there is none. */
-export function entryToJson({ key, value, version, lease }: KeyState & { readonly key: Key }) {
+export function entryToJson({ key, value, version, lease }: Entry) {
   return { key: keyToJson(key), value: valueToJson(value), version, lease };
 }
 

@@ -1,7 +1,9 @@
 /** Reports the end of every request. Fastify's `onResponse` hook is not called when the client disconnects first. */
+
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { InstanceId } from "../../protocol/types.ts";
+import type { Guard } from "../access/guards.ts";
 import { routeOf } from "./errors.ts";
 
 /** The status that nginx logs when a client disconnects before the response. */
@@ -17,23 +19,32 @@ export type EndedRequest = {
 };
 export type RequestObserver = (ended: EndedRequest) => void;
 
-/** @param observers each is called once per request */
-export function onRequestEnd(app: FastifyInstance, observers: readonly RequestObserver[]): void {
-  const reported = new WeakSet<FastifyRequest>();
+declare module "fastify" {
+  interface FastifyRequest {
+    /** Whether the observers know of the request's end. */
+    isReported: boolean;
+  }
+}
+
+/**
+ * @param observers each is called once per request
+ * @returns the guard that watches for a disconnect
+ */
+export function reportRequestEnds(app: FastifyInstance, observers: readonly RequestObserver[]): Guard {
   const end = (request: FastifyRequest, reply: FastifyReply, status: number) => {
-    if (reported.has(request)) return;
-    reported.add(request);
+    if (request.isReported) return;
+    request.isReported = true;
     const { method, headers, instance } = request;
-    const ended = { method, route: routeOf(request) ?? "none", status, ms: reply.elapsedTime, headers, instance };
+    const ended = { method, route: routeOf(request.routeOptions) ?? "none", status, ms: reply.elapsedTime, headers, instance };
     for (const observe of observers) observe(ended);
   };
-  app.addHook("onRequest", (request, reply, done) => {
-    const status = () => (reply.raw.headersSent || reply.raw.statusCode >= 400 ? reply.raw.statusCode : CLIENT_CLOSED_REQUEST);
-    reply.raw.once("close", () => end(request, reply, status()));
-    done();
-  });
+  app.decorateRequest("isReported", false);
   app.addHook("onResponse", (request, reply, done) => {
     end(request, reply, reply.statusCode);
     done();
   });
+  return (request, reply) => {
+    const { raw } = reply;
+    raw.on("close", () => end(request, reply, raw.headersSent || raw.statusCode >= 400 ? raw.statusCode : CLIENT_CLOSED_REQUEST));
+  };
 }

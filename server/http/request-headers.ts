@@ -32,7 +32,8 @@ export function leaseOf(headers: IncomingHttpHeaders): LeaseId | null {
 
 /** True when the header Accept names JSON, and does not prefer bytes. */
 export function wantsJson(accept: string | undefined): boolean {
-  if (accept === undefined) return false;
+  if (accept === "application/json") return true;
+  if (accept === undefined || accept === "*/*") return false;
   let json = 0;
   let bytes = 0;
   for (const part of accept.split(",")) {

@@ -2,6 +2,7 @@
  * The port for other datacenters: `POST /v{version}/epoxy/message`, with BARE bytes in both directions. The replica handles the content.
  * accept-streams.ts takes the same messages as frames. Queries between servers are in queries.ts.
  */
+
 import type { FastifyBaseLogger, FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { Replica } from "../../proposals/api.ts";
 import { about } from "../../proposals/core/log-subject.ts";
@@ -12,13 +13,14 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest, RequestEnvelope } from "../../protocol/messages.ts";
 import { decodeRequest, encodeReply, LATEST_VERSION, SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
 import type { Tls } from "../access/certificates.ts";
+import { addGuards } from "../access/guards.ts";
 import { refuseBrowsers } from "../access/hosts.ts";
 import { type Live, live } from "../access/live.ts";
 import { checkPeerBody, checkPeerHeaders, checkPeerSender, createReplayCheck } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
-import { addHostHeaderCheck, createApp } from "../http/base-app.ts";
+import { createApp, requireOneHost } from "../http/base-app.ts";
 import { addConnectionClose } from "../http/closing.ts";
-import { addNotFound, asEpoxyError, createErrorHandler, errorBody, ignoreExpectations } from "../http/errors.ts";
+import { asEpoxyError, createErrorHandler, errorBody, ignoreExpectations, refuseUnknownRoutes } from "../http/errors.ts";
 import { addBodyDrain } from "../http/leftover-bodies.ts";
 import { PEER_CLIENTS } from "../http/tls.ts";
 import { tracesOf } from "../telemetry/trace.ts";
@@ -69,12 +71,10 @@ export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(nul
     deps.meter.count("epoxy_peer_refused_total", { reason: known?.code ?? "internal" });
     return handleError(error, request, reply);
   });
-  addHostHeaderCheck(app);
-  if (deps.secrets.now().length === 0) refuseBrowsers(app);
+  addGuards(app, [requireOneHost, ...(deps.secrets.now().length === 0 ? [refuseBrowsers] : []), refuseUnknownRoutes(app)]);
   addBodyDrain(app);
   addConnectionClose(app);
   ignoreExpectations(app);
-  addNotFound(app);
   app.removeAllContentTypeParsers();
   app.addContentTypeParser(PEER_CONTENT_TYPE, { parseAs: "buffer" }, (_request, body, done) => done(null, body));
 

@@ -7,9 +7,13 @@ import type { AppDeps } from "../http/app-deps.ts";
 
 type Deps = Pick<AppDeps, "replica">;
 
+/** Such a token passes every check of this file. */
+export function mayWriteAllKeys(permissions: TokenPermissions): boolean {
+  return hasPermission(permissions, "write", "");
+}
+
 /** @throws EpoxyError forbidden */
 export async function checkCommands(deps: Deps, permissions: TokenPermissions, commands: readonly Command[]): Promise<void> {
-  if (hasPermission(permissions, "write", "")) return;
   const leases = new Set<LeaseId>();
   const checkAll = (list: readonly Command[]): void => {
     for (const command of list) {
@@ -34,7 +38,7 @@ export async function checkCommands(deps: Deps, permissions: TokenPermissions, c
  * @throws EpoxyError forbidden
  */
 export async function checkLease({ replica }: Deps, permissions: TokenPermissions, lease: LeaseId): Promise<void> {
-  if (hasPermission(permissions, "write", "")) return;
+  if (mayWriteAllKeys(permissions)) return;
   for await (const keys of keysOf(replica, lease))
     if (!keys.every((key) => hasPermission(permissions, "write", key)))
       throw new EpoxyError("forbidden", "the lease has keys that this token may not write: grant a lease for your own keys");
@@ -47,7 +51,7 @@ export async function checkLease({ replica }: Deps, permissions: TokenPermission
  * @throws EpoxyError forbidden
  */
 export async function checkRenewal({ replica }: Deps, permissions: TokenPermissions, lease: LeaseId): Promise<void> {
-  if (hasPermission(permissions, "write", "")) return;
+  if (mayWriteAllKeys(permissions)) return;
   let hasKeys = false;
   for await (const keys of keysOf(replica, lease)) {
     if (keys.some((key) => hasPermission(permissions, "write", key))) return;

@@ -18,6 +18,7 @@ const FIELDS = {
 } as const;
 type Kind = keyof typeof FIELDS;
 const CHECK_FIELDS = ["key", ...EXPECTATIONS] as const;
+const NONE: readonly never[] = [];
 const INT64_MAX = 2n ** 63n - 1n;
 const INT64_MIN = -(2n ** 63n);
 
@@ -30,36 +31,43 @@ export function parseProposal(body: unknown): readonly Command[] {
   const list = asList(commands, "commands");
   if (list.length === 0) throw expected("commands", "a list of at least one command");
   // Counted before any command is parsed, so that refusing a request costs little.
-  const total = sumOf(list, (command) => Math.max(1, listIn(command, "commands").length));
+  const { total, checks, expectations } = countParts(list);
   if (total > fixedLimits.commandsMax)
     throw expected("commands", `at most ${fixedLimits.commandsMax} commands, those inside txn included; there are ${total}`);
-  const checks = sumOf(list, (command) => listIn(command, "checks").length);
   if (total + checks > fixedLimits.keysMax)
     throw expected("commands", `at most ${fixedLimits.keysMax} commands and checks in all; there are ${total + checks}`);
-  const expectations = sumOf(list, expectationCount);
   if (expectations > fixedLimits.expectationsMax)
     throw expected("commands", `at most ${fixedLimits.expectationsMax} checks and expected values in all; there are ${expectations}`);
   return list.map((command, i) => parseCommand(command, `commands[${i}]`));
 }
 
-function expectationCount(command: unknown): number {
-  const checks = listIn(command, "checks");
-  return (
-    checks.length +
-    sumOf([command, ...checks, ...listIn(command, "commands")], (one) => {
-      return listIn(one, "expectOneOf").length + listIn(one, "expectNoneOf").length;
-    })
-  );
+/** `total`: the commands, including those inside txn. `expectations`: the checks and the expected values. */
+function countParts(list: readonly unknown[]): { readonly total: number; readonly checks: number; readonly expectations: number } {
+  let total = 0;
+  let checks = 0;
+  let values = 0;
+  for (const command of list as readonly Unchecked[]) {
+    const inner = listOf(command?.commands);
+    const conditions = listOf(command?.checks);
+    total += Math.max(1, inner.length);
+    checks += conditions.length;
+    values += expectedValues(command);
+    for (const one of inner) values += expectedValues(one);
+    for (const one of conditions) values += expectedValues(one);
+  }
+  return { total, checks, expectations: checks + values };
 }
 
-function sumOf(list: readonly unknown[], count: (one: unknown) => number): number {
-  return list.reduce<number>((sum, one) => sum + count(one), 0);
+/** A command or check in JSON that was not validated yet. */
+type Unchecked = { readonly [Field in "commands" | "checks" | "expectOneOf" | "expectNoneOf"]?: unknown } | null;
+
+function expectedValues(json: Unchecked): number {
+  return listOf(json?.expectOneOf).length + listOf(json?.expectNoneOf).length;
 }
 
-/** A list in JSON that was not checked yet; empty when there is none. */
-function listIn(json: unknown, field: string): readonly unknown[] {
-  const list = (json as Fields | null)?.[field];
-  return Array.isArray(list) ? list : [];
+/** Empty for anything but a list. */
+function listOf(json: unknown): readonly Unchecked[] {
+  return Array.isArray(json) ? json : NONE;
 }
 
 function parseCommand(json: unknown, where: string): Command {

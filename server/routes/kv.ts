@@ -1,20 +1,22 @@
 /** Routes for one key. The key is everything after `/v1/kv/`, percent-decoded to bytes. */
+
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { Type } from "typebox";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, Expectation, Key, LeaseId } from "../../protocol/types.ts";
+import type { Guard } from "../access/guards.ts";
 import { checkPermission } from "../access/tokens.ts";
 import type { Admission, Cost } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { conditionOf, statusOfRead, weakTag } from "../http/conditions.ts";
+import { conditionOf, ONE_KEY_ROUTE, statusOfRead, weakTag } from "../http/conditions.ts";
 import { errorBody } from "../http/errors.ts";
 import { checkKey, entryToJson, parseQuery, percentDecode, valueToJson } from "../http/json.ts";
 import type { RouteRequest } from "../http/request.ts";
 import { idempotencyKeyOf, leaseOf, timeoutOf, wantsJson } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
-import { checkCommands } from "./command-permissions.ts";
+import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { resultsOf, writeOf } from "./commands.ts";
 import { costOf, READ_MODES, readModeOf } from "./read-mode.ts";
 import { firstInstance } from "./repeated.ts";
@@ -47,16 +49,16 @@ export function keyOfUrl(originalUrl: string): Key {
   return checkKey(percentDecode(url.slice(KV.length, query === -1 ? undefined : query), "the key"), "the key");
 }
 
+/** A value may have any content type, but Fastify would refuse a malformed one. */
+export const ignoreTypeOfValue: Guard = ({ headers }, _reply, { url }) => {
+  if (url === ONE_KEY_ROUTE && headers["content-type"] !== undefined) headers["content-type"] = "application/octet-stream";
+};
+
 export async function addKvRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): Promise<void> {
   // In a plugin of its own, since only these routes take a body of any content type as bytes.
   await app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser("*", { parseAs: "buffer" }, (_request, body, done) => done(null, body));
-    scope.addHook("onRequest", (request, _reply, done) => {
-      // Fastify would refuse a malformed content type.
-      if (request.headers["content-type"] !== undefined) request.headers["content-type"] = "application/octet-stream";
-      done();
-    });
     addReadRoute(scope, deps, admission);
     addWriteRoutes(scope, deps, admission);
   });
@@ -76,7 +78,7 @@ function addReadRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
     headers: ReadHeaders,
     produces: ["application/octet-stream", "application/json"],
   };
-  app.get("/v1/kv/*", { config: { scope: "read", checksKeys: true, cost: costOfRead }, schema }, async (request, reply) => {
+  app.get(ONE_KEY_ROUTE, { config: { scope: "read", checksKeys: true, cost: costOfRead }, schema }, async (request, reply) => {
     const { status, entry } = await readKey(deps, admission, request);
     const { value, version } = entry;
     reply.code(status).header("etag", `"${version}"`).header("vary", "accept");
@@ -94,9 +96,9 @@ export async function readKey({ replica }: AppDeps, admission: Admission, { orig
   checkPermission(permissions, "read", key);
   const mode = readModeOf(parseQuery(originalUrl, ["read"]).read, "query.read");
   const timeoutMs = timeoutOf(headers);
-  const { value, ...state } = await admission.run(() => replica.read(key, mode, timeoutMs), { cost: costOf(mode) });
-  if (value === null) throw new EpoxyError("notFound", "there is no such key", { version: state.version });
-  return { status: statusOfRead(headers, state.version), entry: { key, value, ...state } };
+  const { value, version, lease } = await admission.run(() => replica.read(key, mode, timeoutMs), { cost: costOf(mode) });
+  if (value === null) throw new EpoxyError("notFound", "there is no such key", { version });
+  return { status: statusOfRead(headers, version), entry: { key, value, version, lease } };
 }
 
 function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
@@ -108,7 +110,7 @@ function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admissio
     return body;
   };
   app.put(
-    "/v1/kv/*",
+    ONE_KEY_ROUTE,
     {
       config: { scope: "write", checksKeys: true, cost: () => "shared" },
       bodyLimit: fixedLimits.valueBytesMax,
@@ -120,15 +122,15 @@ function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admissio
       },
       validatorCompiler: () => () => true,
     },
-    async (request, reply) => respond(request, reply, Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0)),
+    (request, reply) => respond(request, reply, Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0)),
   );
   app.delete(
-    "/v1/kv/*",
+    ONE_KEY_ROUTE,
     {
       config: { scope: "write", checksKeys: true, cost: () => "shared" },
       schema: { ...common, headers: WriteHeaders, summary: "Delete one key" },
     },
-    async (request, reply) => respond(request, reply, null),
+    (request, reply) => respond(request, reply, null),
   );
 }
 
@@ -139,7 +141,7 @@ export async function writeKey(deps: AppDeps, admission: Admission, request: Rou
   const expect = conditionOf(headers);
   parseQuery(originalUrl, []);
   const commands = [commandOf(key, value, expect, leaseOf(headers))];
-  await checkCommands(deps, permissions, commands);
+  if (!mayWriteAllKeys(permissions)) await checkCommands(deps, permissions, commands);
   const input = {
     commands,
     idempotencyKey: idempotencyKeyOf(headers),
@@ -148,9 +150,9 @@ export async function writeKey(deps: AppDeps, admission: Admission, request: Rou
   };
   const { instance, outcome } = await admission.run(() => deps.replica.propose(input));
   request.instance = instance;
-  const [result] = resultsOf(outcome, deps.limits);
+  const result = resultsOf(outcome, deps.limits)[0];
   if (result?.kind === "written") {
-    const first = await firstInstance(deps, input.idempotencyKey, instance);
+    const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
     return { status: 200 as const, body: { version: result.version, instance: instanceName(first) } };
   }
   if (result?.kind === "leaseNotFound")

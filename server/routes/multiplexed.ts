@@ -1,13 +1,15 @@
 /** `POST /v1/joined`: multiplexed requests. Each is handled as if it came alone, and its response is streamed as soon as it is ready. */
+
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
 import type { FastifyInstance, FastifyReply, RouteShorthandOptions } from "fastify";
 import { type EpoxyError, ERRORS } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
+import type { Guard } from "../access/guards.ts";
 import { checkScope, type Scope, type TokenPermissions } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { otherCluster } from "../http/cluster-check.ts";
-import { ignoredHeaderError } from "../http/conditions.ts";
+import { checkCluster } from "../http/cluster-check.ts";
+import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { createErrorMapper, errorBody, retryAfterOf } from "../http/errors.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { entryToJson, expected, parseQuery, presentValueFromJson } from "../http/json.ts";
@@ -21,50 +23,54 @@ import { MultiplexedBody, MultiplexedHeaders, MultiplexedResponse } from "./sche
 export const MULTIPLEXED_PATH = "/v1/joined";
 /** Advertises in every response how many requests this server accepts in one, so that clients need not probe for support. */
 const MULTIPLEX_HEADER = "epoxy-joins";
+const MULTIPLEXED_MAX = String(fixedLimits.multiplexedMax);
 const FIELDS = ["method", "path", "headers", "body"] as const;
-const KV_ROUTE = "/v1/kv/*";
 
-type Handler = { readonly scope: Scope; readonly run: (routeRequest: RouteRequest) => Promise<RouteResponse> };
+type Handler = {
+  readonly method: string;
+  readonly route: string;
+  readonly scope: Scope;
+  readonly run: (request: RouteRequest) => Promise<RouteResponse>;
+};
 type Carrier = { readonly headers: IncomingHttpHeaders; readonly permissions: TokenPermissions; readonly isGone: () => boolean };
 type MultiplexDeps = { readonly admission: Admission; readonly observers: readonly RequestObserver[] };
+
+export const advertiseMultiplexing: Guard = (_request, reply) => void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
 
 export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admission, observers }: MultiplexDeps): void {
   const handlers = handlersOf(deps, admission);
   const mapError = createErrorMapper(deps);
-  app.addHook("onRequest", (_request, reply, done) => {
-    reply.header(MULTIPLEX_HEADER, fixedLimits.multiplexedMax);
-    done();
-  });
 
   /** Handles one request and returns its response line. Never rejects. */
   async function handleOne(json: unknown, at: number, carrier: Carrier): Promise<string> {
     const startMs = deps.clock.monotonicMs();
-    const ended = { method: "none", route: "none", headers: carrier.headers, instance: null as RouteRequest["instance"] };
+    let method = "none";
+    let route = "none";
+    let request: Pick<RouteRequest, "headers" | "instance"> = { headers: carrier.headers, instance: null };
     let response: RouteResponse;
     let wait = "";
     try {
-      const { method, route, scope, run, routeRequest } = parseRequest(json, `requests[${at}]`, handlers, carrier.permissions);
-      routeRequest.headers["traceparent"] ??= carrier.headers["traceparent"];
-      Object.assign(ended, { method, route, headers: routeRequest.headers });
-      const refusal = otherCluster(routeRequest.headers, deps.replica);
-      if (refusal !== undefined) throw refusal;
-      checkScope(carrier.permissions, scope);
-      const ignored = ignoredHeaderError(method, route, routeRequest.headers);
-      if (ignored !== undefined) throw ignored;
-      response = await run(routeRequest).finally(() => {
-        ended.instance = routeRequest.instance;
-      });
+      const { handler, routeRequest } = parseRequest(json, `requests[${at}]`, handlers, carrier);
+      ({ method, route } = handler);
+      request = routeRequest;
+      checkCluster(request.headers, deps.replica);
+      checkScope(carrier.permissions, handler.scope);
+      checkIgnoredHeaders(method, route, request.headers);
+      response = await handler.run(routeRequest);
     } catch (error) {
-      const refusal = mapError(error as EpoxyError, ended);
+      const failed = { method, route, instance: request.instance };
+      const refusal = mapError(error as EpoxyError, failed);
+      request.instance = failed.instance;
       const retryAfter = retryAfterOf(refusal);
       if (retryAfter !== null) wait = `"retryAfter":${retryAfter},`;
       response = { status: ERRORS[refusal.code].status, body: errorBody(refusal.code, refusal.message, refusal.details) };
     }
     const body = JSON.stringify(response.body);
     // A large response would block those behind it, and a read is safe to resend on its own.
-    if (body.length > fixedLimits.multiplexedResponseCharsMax && isRead(ended)) return `{"request":${at},"alone":true}\n`;
-    const ms = deps.clock.monotonicMs() - startMs;
-    for (const observe of observers) observe({ ...ended, status: carrier.isGone() ? CLIENT_CLOSED_REQUEST : response.status, ms });
+    if (body.length > fixedLimits.multiplexedResponseCharsMax && isRead(method, route)) return `{"request":${at},"alone":true}\n`;
+    const status = carrier.isGone() ? CLIENT_CLOSED_REQUEST : response.status;
+    const ended = { method, route, status, ms: deps.clock.monotonicMs() - startMs, headers: request.headers, instance: request.instance };
+    for (const observe of observers) observe(ended);
     return `{"request":${at},"status":${response.status},${wait}"body":${body}}\n`;
   }
 
@@ -87,31 +93,29 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     const requests = parseList(request.body);
     const output = openResponse(reply, app.server.listening && deps.isDraining?.() !== true);
     const carrier: Carrier = { headers: request.headers, permissions: request.permissions, isGone: () => reply.raw.destroyed };
-    await Promise.all(requests.map(async (each, at) => output.add(await handleOne(each, at, carrier))));
+    await Promise.all(requests.map((each, at) => handleOne(each, at, carrier).then(output.add)));
     output.end();
   });
 }
 
-function isRead({ method, route }: { readonly method: string; readonly route: string }): boolean {
+function isRead(method: string, route: string): boolean {
   return method === "GET" || route === "/v1/reads";
 }
 
-function handlersOf(deps: AppDeps, admission: Admission): ReadonlyMap<string, Handler> {
+function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
   const ok = (body: unknown): RouteResponse => ({ status: 200, body });
-  const readOne = async (routeRequest: RouteRequest) => {
-    const { status, entry } = await readKey(deps, admission, routeRequest);
+  const readOne = async (request: RouteRequest) => {
+    const { status, entry } = await readKey(deps, admission, request);
     return status === 200 ? ok(entryToJson(entry)) : { status, body: null };
   };
-  return new Map<string, Handler>([
-    [`GET ${KV_ROUTE}`, { scope: "read", run: readOne }],
-    [
-      `PUT ${KV_ROUTE}`,
-      { scope: "write", run: async (routeRequest) => writeKey(deps, admission, routeRequest, writtenValue(routeRequest.body)) },
-    ],
-    [`DELETE ${KV_ROUTE}`, { scope: "write", run: async (routeRequest) => writeKey(deps, admission, routeRequest, null) }],
-    ["POST /v1/proposals", { scope: "write", run: async (routeRequest) => ok(await propose(deps, admission, routeRequest)) }],
-    ["POST /v1/reads", { scope: "read", run: async (routeRequest) => ok(await readKeys(deps, admission, routeRequest)) }],
-  ]);
+  const put = (request: RouteRequest) => writeKey(deps, admission, request, writtenValue(request.body));
+  return [
+    { method: "GET", route: ONE_KEY_ROUTE, scope: "read", run: readOne },
+    { method: "PUT", route: ONE_KEY_ROUTE, scope: "write", run: put },
+    { method: "DELETE", route: ONE_KEY_ROUTE, scope: "write", run: (request) => writeKey(deps, admission, request, null) },
+    { method: "POST", route: "/v1/proposals", scope: "write", run: (request) => propose(deps, admission, request).then(ok) },
+    { method: "POST", route: "/v1/reads", scope: "read", run: (request) => readKeys(deps, admission, request).then(ok) },
+  ];
 }
 
 /** @throws EpoxyError badRequest, tooLarge */
@@ -129,20 +133,22 @@ function parseList(body: unknown): readonly unknown[] {
 }
 
 /** @throws EpoxyError badRequest */
-function parseRequest(json: unknown, where: string, handlers: ReadonlyMap<string, Handler>, permissions: TokenPermissions) {
+function parseRequest(json: unknown, where: string, handlers: readonly Handler[], carrier: Carrier) {
   const { method, path, headers: given = {}, body } = onlyFields(asObject(json, where), FIELDS, where);
   const originalUrl = typeof path === "string" ? path : "";
-  const route = originalUrl.startsWith("/v1/kv/") ? KV_ROUTE : originalUrl;
-  const handler = handlers.get(`${method} ${route}`);
-  if (handler === undefined) throw expected(where, `one of ${[...handlers.keys()].join(", ")}`);
-  const headers: IncomingHttpHeaders = {};
-  for (const [name, value] of Object.entries(asObject(given, `${where}.headers`))) {
+  const route = originalUrl.startsWith("/v1/kv/") ? ONE_KEY_ROUTE : originalUrl;
+  const handler = handlers.find((each) => each.method === method && each.route === route);
+  if (handler === undefined) throw expected(where, `one of ${handlers.map((each) => `${each.method} ${each.route}`).join(", ")}`);
+  const fields = asObject(given, `${where}.headers`);
+  const headers: IncomingHttpHeaders = { traceparent: carrier.headers["traceparent"] };
+  for (const name in fields) {
+    const value = fields[name];
     if (typeof value !== "string") throw expected(`${where}.headers`, "an object of texts");
     // HTTP trims header values. Untrimmed, an idempotency key would differ from the same key in a plain request.
     headers[name.toLowerCase()] = value.trim();
   }
-  const routeRequest: RouteRequest = { originalUrl, headers, body, permissions, instance: null };
-  return { ...handler, method: method as string, route, routeRequest };
+  const routeRequest: RouteRequest = { originalUrl, headers, body, permissions: carrier.permissions, instance: null };
+  return { handler, routeRequest };
 }
 
 /** Lines that are ready in the same tick are coalesced into one write. */

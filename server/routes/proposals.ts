@@ -5,7 +5,7 @@ import type { AppDeps } from "../http/app-deps.ts";
 import type { RouteRequest } from "../http/request.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
-import { checkCommands } from "./command-permissions.ts";
+import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { parseProposal, resultsOf, resultToJson } from "./commands.ts";
 import { firstInstance } from "./repeated.ts";
 import { ProposalBody, ProposalHeaders, ProposalResponse, responses } from "./schemas.ts";
@@ -33,15 +33,16 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
 export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest) {
   const commands = parseProposal(request.body);
-  await checkCommands(deps, request.permissions, commands);
+  if (!mayWriteAllKeys(request.permissions)) await checkCommands(deps, request.permissions, commands);
   const input = {
     commands,
     idempotencyKey: idempotencyKeyOf(request.headers),
     timeoutMs: timeoutOf(request.headers),
     trace: traceOf(request.headers),
   };
-  const proposed = await admission.run(() => deps.replica.propose(input), { commands: commands.length });
-  request.instance = proposed.instance;
-  const results = resultsOf(proposed.outcome, deps.limits).map(resultToJson);
-  return { instance: instanceName(await firstInstance(deps, input.idempotencyKey, proposed.instance)), path: proposed.path, results };
+  const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), { commands: commands.length });
+  request.instance = instance;
+  const results = resultsOf(outcome, deps.limits).map(resultToJson);
+  const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
+  return { instance: instanceName(first), path, results };
 }

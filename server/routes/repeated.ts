@@ -3,8 +3,7 @@ import type { InstanceId } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 
 /** @param instance of the proposal that was just executed. It changed nothing if it is a repetition. */
-export async function firstInstance({ store }: Pick<AppDeps, "store">, key: string | null, instance: InstanceId): Promise<InstanceId> {
-  if (key === null) return instance;
+export async function firstInstance({ store }: Pick<AppDeps, "store">, key: string, instance: InstanceId): Promise<InstanceId> {
   try {
     // Usually this process has just written the idempotency record, and still has it cached.
     const [known] = await store.readCached("row", [key]);

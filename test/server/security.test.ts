@@ -1,11 +1,13 @@
 /** One secret or token is the same in every datacenter, whatever line end or quotes its tools left around it there. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import fastify from "fastify";
+import { addGuards } from "../../server/access/guards.ts";
 import { live } from "../../server/access/live.ts";
 import { checkPeerBody, checkPeerHeaders, signPeerRequest } from "../../server/access/peer-signatures.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { addTokenCheck, type Scope } from "../../server/access/tokens.ts";
+import { requireToken, type Scope } from "../../server/access/tokens.ts";
 
 const text = "0123456789abcdef0123456789abcdef";
 
@@ -33,7 +35,8 @@ test("a token matches with and without quotes, and its own scope comes first", a
   const app = fastify();
   t.after(() => app.close());
   const tokens = { read: `"${text}"`, write: text, admin: "a".repeat(4_096) };
-  addTokenCheck(app, live(Object.entries(tokens).map(([scope, token]) => ({ scope: scope as Scope, token: new Secret(token) }))));
+  const known = Object.entries(tokens).map(([scope, token]) => ({ scope: scope as Scope, token: new Secret(token) }));
+  addGuards(app, [requireToken(app, live(known))]);
   for (const scope of ["read", "write", "admin"] as const) app.get(`/${scope}`, { config: { scope } }, () => "ok");
   const statuses = async (token: string) => {
     const responses = ["read", "write", "admin"].map((url) =>
