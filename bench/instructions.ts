@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that a gain of 1 % shows on any machine. One process
  * runs the routes, the replicas and the peer streams of three datacenters on a virtual clock, under cachegrind. Their Redis is counted
- * apart. The kernel, workers, and major garbage collections are not counted. It needs valgrind.
+ * apart. The kernel, workers, the optimizing compiler and major garbage collections are not counted. It needs valgrind.
  *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), batch (a key among 500) and read; default all
  *   --scale X       multiplies the number of requests; default 1
  *   --json          prints the counts as JSON
@@ -46,11 +46,13 @@ const predictable = [
   "--max-old-space-size=4000",
   "--no-incremental-marking",
   "--no-memory-reducer",
+  // Optimizes a function after half of the usual calls, which shortens the warm-up.
+  process.versions.node.startsWith("20.") ? "--interrupt-budget=33000" : "--invocation-count-for-turbofan=1500",
 ];
 
 function chosenWorkloads(): Workload[] {
   const scale = Number(options.scale);
-  if (!(scale > 0 && scale <= 10)) throw new UsageError(`--scale must be a number above 0 and at most 10, not "${options.scale}"`);
+  if (!(scale > 0 && scale <= 5)) throw new UsageError(`--scale must be a number above 0 and at most 5, not "${options.scale}"`);
   return options.only.split(",").map((name) => {
     const found = workloads.find((workload) => workload.name === name);
     if (found === undefined)

@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { join } from "node:path";
+import { setFlagsFromString } from "node:v8";
 import { createClient } from "./client.ts";
 import { formCluster } from "./cluster.ts";
 import { DATACENTERS, type Plan, sendControl } from "./control.ts";
@@ -11,6 +12,8 @@ import { startLockstep } from "./lockstep.ts";
 import { firstRequest, requestsOf } from "./requests.ts";
 import type { Workload } from "./workloads.ts";
 
+/** The default of V8. */
+const OPTIMIZED_BYTES_MAX = 61_440;
 const plan = JSON.parse(process.argv[2] ?? "") as Plan;
 const lockstep = startLockstep();
 
@@ -38,6 +41,13 @@ async function profiled(file: string, work: () => Promise<void>): Promise<void> 
   writeFileSync(file, JSON.stringify(profile));
 }
 
+/** Optimized code runs, but no more is compiled. A server's compiler comes to rest only after minutes, which valgrind would make hours. */
+async function withoutOptimizing(work: () => Promise<void>): Promise<void> {
+  setFlagsFromString("--max-optimized-bytecode-size=0");
+  await work();
+  setFlagsFromString(`--max-optimized-bytecode-size=${OPTIMIZED_BYTES_MAX}`);
+}
+
 async function runWorkload(datacenters: readonly Datacenter[], workload: Workload): Promise<void> {
   const clients = Array.from({ length: workload.clients }, (_, index) => createClient(datacenters[index % DATACENTERS]?.apiPath ?? ""));
   const send = async (requests: Buffer[]): Promise<void> => {
@@ -48,8 +58,8 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   lockstep.setBusyShare(workload.busyShare);
   await send([firstRequest]);
   await send(warmUp);
-  if (plan.profiles === null) await counted(() => send(measured));
-  else await profiled(join(plan.profiles, `${workload.name}.cpuprofile`), () => send(measured));
+  const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
+  await (plan.profiles === null ? counted(measure) : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
   for (const client of clients) client.close();
 }
 
