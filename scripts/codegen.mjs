@@ -82,7 +82,7 @@ const kinds = {
 /**
  * The TypeScript code for one schema. The compiler's own output does not pass this repository's tsconfig, and reads lists of any length.
  * So it is changed: enums become unions of strings, each list gets its bound from bounds.ts, scalars come from scalars.ts, some members
- * of unions have a kind instead of a tag, and the runtime is bare.ts.
+ * of unions have a kind instead of a tag, payloads go through encoding-cache.ts, and the runtime is bare.ts.
  *
  * @param {string} schema
  */
@@ -95,6 +95,7 @@ export function generate(schema) {
     "// Made by scripts/codegen.mjs. Do not edit.",
     'import * as bare from "../bare.ts";',
     ...(body.some((block) => block.includes("bounds.")) ? ['import { bounds } from "../bounds.ts";'] : []),
+    ...(body.some((block) => block.includes("Caching(")) ? ['import { readCaching, writeCaching } from "../encoding-cache.ts";'] : []),
     'import * as scalars from "../scalars.ts";',
   ];
   return `${[head.join("\n"), ...body].join("\n\n").trimEnd()}\n`;
@@ -111,7 +112,7 @@ function adapt(block, enums) {
   if (kind === "function" && scalars.has(name.replace(/^(read|write)/, ""))) return `export const ${name} = scalars.${name}`;
   if (kind === "enum")
     return block.replace(/export enum (\w+) \{(.*)\}/s, (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`);
-  return nameKinds(boundLists(block, name), name.replace(/^(read|write)/, ""))
+  return nameKinds(cachePayloads(boundLists(block, name), name), name.replace(/^(read|write)/, ""))
     .replace(/\b(\w+)\.([A-Z]\w*)\b/g, (all, alias, member) => (enums.has(alias) ? `"${member.toLowerCase()}"` : all))
     .replace(/\b(u?int)Safe\b/g, "number")
     .replace(/\bi64Safe\b/g, "bigint")
@@ -161,6 +162,19 @@ function boundLists(block, name) {
   return block
     .replace("const len = bare.readUintSafe(bc)", `const len = bare.readLength(bc, bounds.${list})`)
     .replace("bare.writeUintSafe(bc, x.length)", `bare.writeLength(bc, x.length, bounds.${list})`);
+}
+
+/**
+ * Wraps the reader and the writer of a payload. Messages and records share the cache, because their schemas define a payload alike.
+ *
+ * @param {string} block
+ * @param {string} name
+ */
+function cachePayloads(block, name) {
+  if (name !== "readPayload" && name !== "writePayload") return block;
+  const call = name === "readPayload" ? `return readCaching(bc, ${name}Fields)` : `writeCaching(bc, x, ${name}Fields)`;
+  const [signature] = block.split("\n");
+  return `${signature}\n    ${call}\n}\n\n${block.replace(`export function ${name}`, `function ${name}Fields`)}`;
 }
 
 /** @param {string} name */

@@ -134,6 +134,11 @@ export function readBytes(bc: ByteCursor, max: number): Bytes {
 export function writeBytes(bc: ByteCursor, x: Bytes, max: number): void {
   assert(x.length <= max, "encode: too many bytes");
   writeUintSafe(bc, x.length);
+  writeFixed(bc, x);
+}
+
+/** Writes the bytes without their length. */
+export function writeFixed(bc: ByteCursor, x: Uint8Array): void {
   reserve(bc, x.length);
   bc.bytes.set(x, bc.offset);
   bc.offset += x.length;

@@ -7,6 +7,7 @@ import { MalformedError } from "../errors.ts";
 import { fixedLimits } from "../limits.ts";
 import type { Entry, Payload, Value } from "../types.ts";
 import { encodeWith } from "./bare.ts";
+import { cachedEncoding } from "./encoding-cache.ts";
 import * as v1 from "./generated/v1.ts";
 
 export function valueFromWire(value: v1.Value): Value {
@@ -31,7 +32,7 @@ export function payloadToWire(payload: Payload): v1.Payload {
 
 /** The bytes that a short Commit hashes. The encoding is canonical, so equal payloads have equal bytes at every replica. */
 export function encodePayload(payload: Payload): Uint8Array {
-  return encodeWith(v1.writePayload, payloadToWire(payload));
+  return cachedEncoding(payload) ?? encodeWith(v1.writePayload, payloadToWire(payload));
 }
 
 function faultOf({ entries }: Payload): string | null {

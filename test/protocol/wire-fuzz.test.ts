@@ -27,11 +27,12 @@ const mutations = Number(process.env.MUTATIONS ?? 5_000);
 /** `again` decodes and encodes: the same bytes come out, where the encoding is canonical. */
 type Target = { readonly bytes: Uint8Array; readonly again: (bytes: Uint8Array) => Uint8Array; readonly canonical: boolean };
 
-const requestAgain = (bytes: Uint8Array) => encodeRequest(1, decodeRequest(1, bytes));
-const replyAgain = (bytes: Uint8Array) => encodeReply(1, decodeReply(1, bytes));
+// A clone is really encoded again. The decoded payload itself would be copied from the encoding cache.
+const requestAgain = (bytes: Uint8Array) => encodeRequest(1, structuredClone(decodeRequest(1, bytes)));
+const replyAgain = (bytes: Uint8Array) => encodeReply(1, structuredClone(decodeReply(1, bytes)));
 
 function recordTargets<K extends RecordKind>(kind: K): Target[] {
-  const again = (bytes: Uint8Array) => encodeRecord(kind, decodeRecord(kind, bytes, defaultFormats));
+  const again = (bytes: Uint8Array) => encodeRecord(kind, structuredClone(decodeRecord(kind, bytes, defaultFormats)));
   // A payload or dependencies equal to the owner's may have been written twice.
   return recordExamples[kind].map((record) => ({ bytes: encodeRecord(kind, record), again, canonical: kind !== "instance" }));
 }

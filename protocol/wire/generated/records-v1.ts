@@ -1,6 +1,7 @@
 // Made by scripts/codegen.mjs. Do not edit.
 import * as bare from "../bare.ts";
 import { bounds } from "../bounds.ts";
+import { readCaching, writeCaching } from "../encoding-cache.ts";
 import * as scalars from "../scalars.ts";
 
 /**
@@ -1086,6 +1087,10 @@ export type Payload = {
 }
 
 export function readPayload(bc: bare.ByteCursor): Payload {
+    return readCaching(bc, readPayloadFields)
+}
+
+function readPayloadFields(bc: bare.ByteCursor): Payload {
     return {
         seq: bare.readUintSafe(bc),
         entries: readEntries(bc),
@@ -1093,6 +1098,10 @@ export function readPayload(bc: bare.ByteCursor): Payload {
 }
 
 export function writePayload(bc: bare.ByteCursor, x: Payload): void {
+    writeCaching(bc, x, writePayloadFields)
+}
+
+function writePayloadFields(bc: bare.ByteCursor, x: Payload): void {
     bare.writeUintSafe(bc, x.seq)
     writeEntries(bc, x.entries)
 }
