@@ -14,8 +14,8 @@ export { BareError, readBool, readI64, readU8, readUintSafe } from "@bare-ts/lib
 const CONFIG = Config({ maxBufferLength: fixedLimits.codecBytesMax });
 /** Small records share one buffer. A buffer for each of them would cost more than its content. */
 const SLAB_BYTES = 64 * 1024;
-/** For shorter texts a loop over the characters is faster than TextDecoder. */
-const SHORT_TEXT_BYTES = 64;
+/** Up to this many bytes, a loop is faster than a copy through a view, and than TextDecoder. */
+const SHORT_BYTES = 64;
 const I64_MAX = 2n ** 63n - 1n;
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -27,6 +27,8 @@ export class ByteCursor extends LibCursor {
   elementsLeft: number = fixedLimits.messageElementsMax;
   /** Where the present encoding begins. The bytes before it belong to earlier callers. */
   start = 0;
+  /** The same as `bytes.buffer`, whose getter is too slow to call for each record. */
+  buffer = this.bytes.buffer as ArrayBuffer;
 }
 
 let slab: ByteCursor | null = null;
@@ -43,7 +45,7 @@ export function encodeWith<T>(write: (bc: ByteCursor, value: T) => void, value: 
   bc.offset += headroom;
   write(bc, value);
   assertFits(bc.offset - bc.start);
-  const bytes = new Uint8Array(bc.bytes.buffer as ArrayBuffer, bc.start, bc.offset - bc.start);
+  const bytes = new Uint8Array(bc.buffer, bc.start, bc.offset - bc.start);
   if (bc.bytes.length === SLAB_BYTES) slab = bc;
   return bytes;
 }
@@ -90,7 +92,7 @@ export function writeUintSafe(bc: ByteCursor, x: number): void {
   const { bytes } = bc;
   let rest = x;
   while (rest >= 0x80) {
-    bytes[bc.offset++] = 0x80 | (rest % 0x80);
+    bytes[bc.offset++] = 0x80 | (rest & 0x7f);
     rest = rest < 2 ** 31 ? rest >>> 7 : Math.floor(rest / 0x80);
   }
   bytes[bc.offset++] = rest;
@@ -112,23 +114,35 @@ export function writeI64(bc: ByteCursor, x: bigint): void {
   bc.offset += 8;
 }
 
-/** A view of the next bytes. It is valid as long as the message. */
-function readView(bc: ByteCursor, max: number): Uint8Array {
+function readFieldLength(bc: ByteCursor, max: number): number {
   const length = readUintSafe(bc);
   if (length > max) malformed(bc, "the field has too many bytes");
-  return readFixedView(bc, length);
+  return length;
 }
 
-export function readFixedView(bc: ByteCursor, length: number): Uint8Array {
+/** Moves past a field, and returns its offset. Short fields are read in place, because a view costs more than their bytes. */
+export function skip(bc: ByteCursor, length: number): number {
   const { offset } = bc;
   if (length > bc.bytes.length - offset) malformed(bc, "the message ends inside this field");
   bc.offset = offset + length;
-  return bc.bytes.subarray(offset, bc.offset);
+  return offset;
+}
+
+/** A view of the next bytes. It is valid as long as the message. */
+function readView(bc: ByteCursor, max: number): Uint8Array {
+  const from = skip(bc, readFieldLength(bc, max));
+  return bc.bytes.subarray(from, bc.offset);
 }
 
 /** Copies the bytes, so that a part that is kept does not keep the whole message in memory. */
 export function readBytes(bc: ByteCursor, max: number): Bytes {
-  return new Uint8Array(readView(bc, max));
+  const length = readFieldLength(bc, max);
+  const from = skip(bc, length);
+  const { bytes } = bc;
+  if (length > SHORT_BYTES) return new Uint8Array(bytes.subarray(from, from + length));
+  const copy = new Uint8Array(length);
+  for (let i = 0; i < length; i++) copy[i] = bytes[from + i] as number;
+  return copy;
 }
 
 export function writeBytes(bc: ByteCursor, x: Bytes, max: number): void {
@@ -146,7 +160,13 @@ export function writeFixed(bc: ByteCursor, x: Uint8Array): void {
 
 /** Reads bytes as a string with one character for each byte. `max` is small enough for an argument list. */
 export function readBinary(bc: ByteCursor, max: number): string {
-  return String.fromCharCode.apply(null, readView(bc, max) as unknown as number[]);
+  const length = readFieldLength(bc, max);
+  const from = skip(bc, length);
+  const { bytes } = bc;
+  // V8 passes a plain array as arguments much faster than a typed one.
+  const codes = new Array<number>(length);
+  for (let i = 0; i < length; i++) codes[i] = bytes[from + i] as number;
+  return String.fromCharCode.apply(null, codes);
 }
 
 export function writeBinary(bc: ByteCursor, x: string, max: number): void {
@@ -166,7 +186,7 @@ export function writeBinary(bc: ByteCursor, x: string, max: number): void {
 
 export function readText(bc: ByteCursor, max: number): string {
   const view = readView(bc, max);
-  if (view.length <= SHORT_TEXT_BYTES && view.every((byte) => byte < 0x80)) {
+  if (view.length <= SHORT_BYTES && view.every((byte) => byte < 0x80)) {
     return String.fromCharCode.apply(null, view as unknown as number[]);
   }
   try {
@@ -195,7 +215,8 @@ function moveOn(bc: ByteCursor, length: number): void {
   const bytes = new Uint8Array(Math.max(SLAB_BYTES, Math.min(2 * wanted, CONFIG.maxBufferLength)));
   bytes.set(written);
   bc.bytes = bytes;
-  bc.view = new DataView(bytes.buffer);
+  bc.buffer = bytes.buffer;
+  bc.view = new DataView(bc.buffer);
   bc.start = 0;
   bc.offset = written.length;
 }

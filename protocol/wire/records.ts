@@ -147,7 +147,8 @@ function readChange(bc: bare.ByteCursor): Change {
 
 /** Only a key that belongs to a lease has record format 2, and only one with a `note` field has format 3. */
 function writeValue(bc: bare.ByteCursor, state: KeyState): void {
-  const [leased, noted] = [asLeased(state), asNoted(state)];
+  const leased = asLeased(state);
+  const noted = asNoted(state);
   bare.writeU8(bc, noted !== null ? 3 : leased === null ? 1 : 2);
   if (noted !== null) v1.writeNotedKeyState(bc, noted);
   else if (leased === null) v1.writeKeyState(bc, state);

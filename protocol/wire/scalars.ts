@@ -259,7 +259,7 @@ export function writeMaybeHex32(bc: bare.ByteCursor, hex: string): void {
 
 function readHex(bc: bare.ByteCursor, length: number): string {
   let hex = "";
-  for (const byte of bare.readFixedView(bc, length)) hex += HEX[byte];
+  for (let at = bare.skip(bc, length); at < bc.offset; at++) hex += HEX[bc.bytes[at] as number];
   return hex;
 }
 

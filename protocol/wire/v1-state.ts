@@ -41,7 +41,8 @@ export function writeFromWire(write: v1.StateWrite): Write {
 export function writeToWire(write: Write): v1.StateWrite {
   switch (write.kind) {
     case "value": {
-      const [key, leased] = [write.id as Key, write.record === null ? null : asLeased(write.record)];
+      const key = write.id as Key;
+      const leased = write.record === null ? null : asLeased(write.record);
       const noted = write.record === null ? null : asNoted(write.record);
       if (noted !== null) return { tag: "NotedValueWrite", val: { key, state: noted } };
       return leased === null
