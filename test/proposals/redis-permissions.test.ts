@@ -13,7 +13,7 @@ import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { recordExamples } from "../support/wire-examples.ts";
-import { put } from "./store-harness.ts";
+import { put, putAll } from "./store-harness.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -73,6 +73,15 @@ test("each missing key prefix or command is named with a command that grants it"
     assert.equal(problem?.blocksLeases, missing === "~l:*");
     await admin(...fix.split(" "));
     assert.deepEqual(await store.checkWarnings(), []);
+  }
+});
+
+test("a user that may only read the sets or the outcomes writes no part of a transaction", async (t) => {
+  const { store, admin } = await start(t);
+  for (const readOnly of ["s:", "p:"]) {
+    await admin("ACL", "SETUSER", "epoxy", "resetkeys", ...KEY_PREFIXES.map((prefix) => `${prefix === readOnly ? "%R" : ""}~${prefix}*`));
+    await assert.rejects(store.transact(putAll(put("key", "1", 1))), { code: "notReady", message: /NOPERM/ });
+    assert.equal(await admin("DBSIZE"), 0);
   }
 });
 
