@@ -43,6 +43,9 @@ const COMMANDS: Readonly<Record<string, readonly string[] | null>> = {
   quit: null,
 };
 
+/** Redis tries the key patterns in order for every key of every command, so those of a write come first. */
+const FREQUENT_PREFIXES = ["x:", "v:", "s:", "m:", "i:", "p:"];
+
 const keyRule = (prefix: string): string => `~${prefix}*`;
 
 /** An ACL rule, and a command that Redis refuses without it. */
@@ -59,7 +62,7 @@ return allowed`;
 
 /** The text of deploy/redis/users.acl. Operators replace SECRET and ANOTHER with passwords. */
 export function aclFile(): string {
-  const keys = KEY_PREFIXES.map(keyRule).join(" ");
+  const keys = [...new Set([...FREQUENT_PREFIXES, ...KEY_PREFIXES])].map(keyRule).join(" ");
   const commands = Object.keys(COMMANDS).map((name) => `+${name}`);
   const epoxy = `user epoxy on >SECRET resetkeys ${keys} resetchannels -@all ${commands.join(" ")}`;
   return `${DEFAULT_USER_LINE}\n${epoxy}\nuser operator on >ANOTHER ~* &* +@all\n`;
