@@ -55,7 +55,7 @@ export async function startPausedCluster(scope: Scope, store: StoreChoice, { dat
 }
 
 /** Includes the local databases, so that a checkpoint or a log rewrite does not run during another cluster's turn. */
-function signalAll(cluster: LocalCluster, signal: "SIGSTOP" | "SIGCONT"): void {
+export function signalAll(cluster: LocalCluster, signal: "SIGSTOP" | "SIGCONT"): void {
   for (const { store, servers, workers } of cluster.datacenters().map((each) => each.parts()))
     for (const each of [...servers, ...workers, store]) each.signal(signal);
   cluster.temporal.signal(signal);
@@ -77,7 +77,7 @@ async function schemasIn(scope: Scope, url: string, datacenters: number): Promis
   };
 }
 
-async function describeRedis(url: string): Promise<string> {
+export async function describeRedis(url: string): Promise<string> {
   const info = `${await inspectRedis(url).call("INFO", "server")}`;
   const valkey = /^valkey_version:(\S+)/m.exec(info)?.[1];
   return valkey === undefined ? `Redis ${/^redis_version:(\S+)/m.exec(info)?.[1]}` : `Valkey ${valkey}`;

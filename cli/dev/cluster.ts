@@ -36,6 +36,8 @@ export type ClusterOptions = Wanted & {
   readonly postgresSettings?: PostgresSettings;
   /** The URL of an external database for a datacenter's servers and worker. Its local database still starts, and stays empty. */
   readonly externalStore?: (place: DatacenterPlace) => string;
+  /** The secret with which the datacenters sign their messages. Default: none. */
+  readonly peerSecret?: string;
   /** The script that servers and workers run. Default: the one of this package. */
   readonly epoxy?: string;
   readonly signal?: AbortSignal;
@@ -259,7 +261,8 @@ function launch(run: Run, place: DatacenterPlace, wan: Record<string, number> | 
   const { programs, layout, state } = run;
   const watch = (kind: ProcessKind) => watching(run, place.number, kind);
   const store = { postgresSettings: run.options.postgresSettings, externalStore: run.options.externalStore?.(place) };
-  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, watch, ...store });
+  const { peerSecret } = run.options;
+  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, peerSecret, watch, ...store });
   run.all.push(datacenter);
   return datacenter;
 }

@@ -38,6 +38,7 @@ type DatacenterInput = {
   readonly isFormed: boolean;
   readonly postgresSettings?: PostgresSettings | undefined;
   readonly externalStore?: string | undefined;
+  readonly peerSecret?: string | undefined;
   readonly watch: (kind: ProcessKind) => Watching;
 };
 

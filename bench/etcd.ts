@@ -1,0 +1,31 @@
+/**
+ * `npm run bench -- etcd`: Epoxy and etcd 3.6 side by side, on this machine and across emulated regions. It needs Linux and Go.
+ * The clusters are warmed up by count, and then take turns while the others are paused. It prints Markdown tables, and writes the raw
+ * figures as JSON and the chart as SVG. etcd comes from ETCD or PATH, or is built once. The data is in TMPDIR, which must be on a disk.
+ *   --parts LIST        of machine, three (regions) and five (regions); default all
+ *   --baseline COMMIT   also measure the build of this commit, in the same rounds
+ *   --pairs N           the rounds; default 5
+ *   --seconds N         of each run on one machine, and 1.5 times as long across regions; default 2
+ *   --warmup-writes N   from 64 clients; default 100000. The other workloads are warmed up with a share of this count
+ *   --warmup-single N   writes from one client; default 20000
+ *   --out FILE          default .epoxy/etcd-TIME.json. The chart has the same name with .svg
+ *   --from FILE         measure nothing: print the tables of this JSON file, and draw its chart
+ *   --port N            the first of 130; default 16100
+ */
+import { readOptions } from "../scripts/options.mjs";
+import { compare } from "./etcd/compare.ts";
+import { readResults, writeChart } from "./etcd/files.ts";
+import { reportOf } from "./etcd/report.ts";
+import { optionTypes, settingsOf } from "./etcd/settings.ts";
+import { runBenchmark } from "./paired/run.ts";
+
+const options = readOptions(import.meta.url, optionTypes);
+
+await runBenchmark(async (signal) => {
+  const settings = settingsOf(options);
+  const results = settings.from === null ? await compare(settings, signal) : readResults(settings.from);
+  const chart = writeChart(settings.from ?? settings.out, results);
+  if (chart !== null) console.error(`the chart is in ${chart}`);
+  // The process exits next, which would cut off a write to a pipe.
+  await new Promise((resolve) => process.stdout.write(`${reportOf(results)}\n`, resolve));
+});

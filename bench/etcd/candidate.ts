@@ -1,0 +1,107 @@
+/** One store under test: its cluster, its relay and its load generators. The cluster is paused except during its turns. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { cpuSecondsOf } from "../../cli/bench/process-usage.ts";
+import type { Region } from "../../cli/dev/wan.ts";
+import type { Scope } from "../paired/run.ts";
+import type { Cluster } from "./cluster.ts";
+import { startLineProcess } from "./line-process.ts";
+import type { Length, Load, LoadEvent, Measured } from "./load.ts";
+import { startRelay } from "./relay.ts";
+import type { CandidateId, CpuMs } from "./results.ts";
+import type { Workload } from "./workloads.ts";
+
+export type Candidate = {
+  readonly id: CandidateId;
+  /** Resumes the cluster for `act`, without delays. @param leader the member that leads, if the store has a leader */
+  takeTurn(leader: number, act: () => Promise<void>): Promise<void>;
+  run(workload: Workload, length: Length): Promise<Measured & { readonly cpuMs: CpuMs | null }>;
+  /** From now on the members reach each other through the relay. On one machine they do not, since it would add to the latency. */
+  useRelay(): Promise<void>;
+  /** Turns the delays on until the turn ends. */
+  delay(regions: readonly Region[]): Promise<void>;
+  /** The bytes that have passed the relay, once the cluster is idle. */
+  peerBytes(): Promise<number>;
+};
+export type CandidatePlan = {
+  readonly id: CandidateId;
+  readonly cluster: Cluster;
+  readonly goTool: string;
+  /** The folder from which the Node service resolves its client library. null if no workload needs it. */
+  readonly library: string | null;
+  readonly idleTimeoutMs: number;
+  readonly onIncident: (text: string) => void;
+};
+
+/** A cluster counts as idle when it has used less than this share of a core for this long. */
+const idle = { share: 0.5, ms: 300 };
+const service = fileURLToPath(new URL("service.ts", import.meta.url));
+
+export async function createCandidate(scope: Scope, plan: CandidatePlan): Promise<Candidate> {
+  const { id, cluster, goTool, library, idleTimeoutMs } = plan;
+  const relay = await startRelay(scope, goTool, cluster.peers);
+  const startGenerator = startLineProcess<Load, Measured, LoadEvent>;
+  const node = [process.execPath, "--import", import.meta.resolve("tsx"), service] as const;
+  const generators = {
+    go: startGenerator(scope, "the load generator", [goTool, "load"]),
+    node: library === null ? null : startGenerator(scope, "the Node service", [...node, library]),
+  };
+  let isRelayed = false;
+  const pause = () => {
+    // After Ctrl-C the cluster is shutting down, which a paused process cannot do.
+    if (!scope.signal.aborted) cluster.signal("SIGSTOP");
+  };
+  pause();
+  return {
+    id,
+    async takeTurn(leader, act) {
+      cluster.signal("SIGCONT");
+      await cluster.untilReady(leader);
+      await untilIdle(cluster, idleTimeoutMs);
+      await act();
+      await relay.setDelays(null);
+      const leaderNow = (await cluster.leader()) ?? leader;
+      if (leaderNow !== leader) plan.onIncident(`the leader changed from member ${leader + 1} to member ${leaderNow + 1} during a turn`);
+      pause();
+    },
+    async run({ generator: kind, operation, keysPerRequest, conflictShare, clients }, length) {
+      const generator = generators[kind];
+      if (generator === null) throw new RangeError("the Node service was not started");
+      const { store, endpoints } = cluster;
+      const load = { store, endpoints, clients: clients(endpoints.length), operation, keysPerRequest, conflictShare, ...length };
+      const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
+      const readings: CpuMs[] = [];
+      const measured = await generator.call(load, () =>
+        readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
+      );
+      const [before, after] = readings;
+      const cpuMs = cpuBy((group) => Math.round((after?.[group] ?? Number.NaN) - (before?.[group] ?? Number.NaN)));
+      return { ...measured, cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs };
+    },
+    async useRelay() {
+      if (isRelayed) return;
+      await cluster.setPeerUrls(relay.urls);
+      await cluster.untilReady(0);
+      isRelayed = true;
+    },
+    delay: relay.setDelays,
+    async peerBytes() {
+      await untilIdle(cluster, idleTimeoutMs);
+      return relay.bytes();
+    },
+  };
+}
+
+function cpuBy(ms: (group: keyof CpuMs) => number): CpuMs {
+  return { store: ms("store"), temporal: ms("temporal"), generator: ms("generator"), relay: ms("relay") };
+}
+
+/** After a pause a cluster reconnects, and does the pruning that fell due. That must not count for the next run. */
+async function untilIdle(cluster: Cluster, timeoutMs: number): Promise<void> {
+  const usedMs = () => 1_000 * (cpuSecondsOf(Object.values(cluster.pids()).flat(), []) ?? Number.NaN);
+  for (const deadlineMs = performance.now() + timeoutMs; performance.now() < deadlineMs; ) {
+    const beforeMs = usedMs();
+    await sleep(idle.ms);
+    if (usedMs() - beforeMs < idle.share * idle.ms) return;
+  }
+}

@@ -1,0 +1,95 @@
+/** Draws the write latency in each region as an SVG: Epoxy, etcd with its leader in each region, and the network's limit. */
+import type { Region } from "../../cli/dev/wan.ts";
+import { latencyMs, type Series, seriesOf } from "./figures.ts";
+import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
+import type { Results } from "./results.ts";
+import { acrossRegions } from "./workloads.ts";
+
+type Panel = { readonly part: RegionPart; readonly series: readonly Series[] };
+
+const width = 840;
+const margin = 20;
+const headerHeight = 64;
+const panelHeight = 250;
+/** The heights in a panel of the tallest bar, and of the title and the value above it. */
+const [barHeightMax, barTop] = [150, 44];
+const barWidthMax = 48;
+/** The picture has its own background, because a page's theme may differ from the colour scheme of the browser. */
+const style = `
+text { font: 12px system-ui, sans-serif; fill: #1f2328; text-anchor: middle }
+.left { text-anchor: start } .title { font-size: 15px; font-weight: 600 } .name { font-weight: 600 } .small { font-size: 11px }
+.page { fill: #fff } .epoxy { fill: #0969da } .etcd { fill: #afb8c1 } .limit { stroke: #bc4c00; stroke-width: 2; stroke-dasharray: 5 3 }
+@media (prefers-color-scheme: dark) {
+  text { fill: #e6edf3 } .page { fill: #0d1117 } .epoxy { fill: #4493f8 } .etcd { fill: #545d68 } .limit { stroke: #ffa657 }
+}`;
+
+/** @returns null if no regions were measured */
+export function chartOf(results: Results): string | null {
+  const panels = regionParts
+    .map((part) => ({ part, series: seriesOf(results, part, acrossRegions.single).filter(({ candidate }) => candidate !== "baseline") }))
+    .filter(({ series }) => series.length > 0);
+  if (panels.length === 0) return null;
+  const height = headerHeight + panels.length * panelHeight;
+  const title = "Latency of a durable write in ms (p50, one client in each region)";
+  return [
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img">`,
+    `<title>${title}</title>`,
+    `<style>${style}\n</style>`,
+    rectangle("page", 0, 0, width, height),
+    text("left title", margin, 26, title),
+    ...legend(50),
+    ...panels.flatMap((panel, index) => drawPanel(panel, headerHeight + index * panelHeight)),
+    "</svg>\n",
+  ].join("\n");
+}
+
+function legend(y: number): string[] {
+  return [
+    rectangle("epoxy", margin, y - 10, 12, 12),
+    text("left", margin + 18, y, "Epoxy"),
+    rectangle("etcd", 100, y - 10, 12, 12),
+    text("left", 118, y, "etcd, with its leader in the region below the bar"),
+    limitLine(440, 466, y - 4),
+    text("left", 472, y, "the network's limit: a round trip to the nearest quorum"),
+  ];
+}
+
+function drawPanel({ part, series }: Panel, top: number): string[] {
+  const regions: readonly Region[] = regionsOf[part];
+  const highestMs = Math.max(...regions.flatMap((_, region) => series.map((each) => latencyMs(each, region, "p50Ms"))));
+  const bottom = top + barTop + barHeightMax;
+  const yOf = (ms: number) => bottom - (barHeightMax * ms) / highestMs;
+  const groupWidth = (width - 2 * margin) / regions.length;
+  const barWidth = Math.min(barWidthMax, (groupWidth - 16) / series.length);
+  const groups = regions.flatMap((region, index) => {
+    const middle = margin + (index + 0.5) * groupWidth;
+    const left = middle - (barWidth * series.length) / 2;
+    const bars = series.flatMap((each, position) => {
+      const [x, ms] = [left + position * barWidth, latencyMs(each, index, "p50Ms")];
+      return [
+        rectangle(each.candidate, x + 1, yOf(ms), barWidth - 2, bottom - yOf(ms)),
+        text(each.leader === null ? "small name" : "small", x + barWidth / 2, yOf(ms) - 5, `${Math.round(ms)}`),
+        ...(each.leader === null ? [] : [text("small", x + barWidth / 2, bottom + 14, each.leader)]),
+      ];
+    });
+    const limit = limitLine(left - 3, 2 * middle - left + 3, yOf(limitMs(regions, region)));
+    return [...bars, limit, text("name", middle, bottom + 34, `client in ${regionNames[region]} (${region})`)];
+  });
+  return [text("left name", margin, top + 18, `${regions.length} regions`), ...groups];
+}
+
+function rectangle(kind: string, x: number, y: number, across: number, down: number): string {
+  return `<rect class="${kind}" x="${round(x)}" y="${round(y)}" width="${round(across)}" height="${round(down)}"/>`;
+}
+
+function limitLine(from: number, to: number, y: number): string {
+  return `<path class="limit" d="M${round(from)} ${round(y)}H${round(to)}"/>`;
+}
+
+function text(kind: string, x: number, y: number, content: string): string {
+  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${content}</text>`;
+}
+
+function round(coordinate: number): number {
+  return Math.round(10 * coordinate) / 10;
+}

@@ -1,0 +1,144 @@
+/** Prepares the programs, starts the clusters, and runs the chosen parts on them. */
+import { statfsSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { CommandError } from "../../cli/exit.ts";
+import { distIsCurrent } from "../../scripts/build.mjs";
+import { describeHardware, describeLoadAverage } from "../paired/report.ts";
+import { type Scope, withScope } from "../paired/run.ts";
+import { type Candidate, createCandidate } from "./candidate.ts";
+import { startEpoxy } from "./epoxy-cluster.ts";
+import { startEtcd } from "./etcd-cluster.ts";
+import { writeResults } from "./files.ts";
+import { regionParts, regionsOf } from "./network.ts";
+import { measureMachine, measureRegions, type Sitting } from "./parts.ts";
+import {
+  type Build,
+  buildCommit,
+  buildEtcd,
+  buildGoTool,
+  currentBuild,
+  type Etcd,
+  etcd3Version,
+  findEtcd,
+  installEtcd3,
+} from "./programs.ts";
+import { measureRoundTrips } from "./relay.ts";
+import { type CandidateId, candidatesOf, nameOf, type Results } from "./results.ts";
+import type { Settings } from "./settings.ts";
+
+type Programs = {
+  readonly etcd: Etcd;
+  readonly goTool: string;
+  /** null if no part needs it. */
+  readonly etcd3: string | null;
+  readonly epoxy: Build;
+  readonly baseline: Build | null;
+};
+type Base = Omit<Sitting, "candidates">;
+
+/** Five members of etcd need 10 ports, and five datacenters of Epoxy 60. */
+const portOffsets: Record<CandidateId, number> = { etcd: 0, epoxy: 10, baseline: 70 };
+/** The types of tmpfs and ramfs, on which a sync costs nothing. */
+const memoryFileSystems = [0x01021994, 0x858458f6];
+/** The longest wait for a cluster to become idle, for each second of `--seconds`. */
+const idleTimeoutMsPerSecond = 2_500;
+
+export async function compare(settings: Settings, signal: AbortSignal): Promise<Results> {
+  checkMachine();
+  const programs = await withScope(signal, (scope) => scope.acquire(prepare(settings, signal), () => undefined));
+  const base = beginSitting(settings, programs);
+  const { results, progress } = base;
+  const has = (part: Settings["parts"][number]) => settings.parts.includes(part);
+  progress(`etcd ${programs.etcd.version} (${programs.etcd.path}); the raw figures go to ${settings.out}`);
+
+  const widest = regionParts.findLast(has);
+  if (widest !== undefined)
+    results.roundTrips.push(...(await withScope(signal, (scope) => measureRoundTrips(scope, programs.goTool, regionsOf[widest]))));
+  if (has("machine") || has("three")) {
+    await withScope(signal, async (scope) => {
+      const sitting = { ...base, candidates: await startCandidates(scope, base, programs, 3) };
+      if (has("machine")) await measureMachine(sitting);
+      if (has("three")) await measureRegions(sitting, "three", has("machine"));
+    });
+  }
+  if (has("five")) {
+    await withScope(signal, async (scope) => {
+      await measureRegions({ ...base, candidates: await startCandidates(scope, base, { ...programs, etcd3: null }, 5) }, "five", false);
+    });
+  }
+  writeResults(settings.out, results);
+  progress(`done; the raw figures are in ${settings.out}`);
+  return results;
+}
+
+function checkMachine(): void {
+  if (process.platform !== "linux") throw new CommandError("the comparison runs only on Linux: it needs /proc and timerfd");
+  if (memoryFileSystems.includes(statfsSync(tmpdir()).type))
+    throw new CommandError(`${tmpdir()} is in memory, so writes would not be durable: set TMPDIR to a folder on a disk`);
+}
+
+async function prepare({ baseline, parts }: Settings, signal: AbortSignal): Promise<Programs> {
+  const found = findEtcd();
+  if (!distIsCurrent()) throw new CommandError("dist/ is out of date, and the sources would be measured in its place: run npm run build");
+  return {
+    epoxy: currentBuild(),
+    baseline: baseline === null ? null : await buildCommit(baseline, signal),
+    goTool: await buildGoTool(signal),
+    etcd: found ?? (await buildEtcd(signal)),
+    etcd3: parts.includes("machine") ? await installEtcd3(signal) : null,
+  };
+}
+
+function beginSitting(settings: Settings, { baseline }: Programs): Base {
+  const results: Results = {
+    format: 1,
+    command: ["npm run bench -- etcd", ...process.argv.slice(2)].join(" "),
+    startedAt: new Date().toISOString(),
+    machine: `${describeHardware()}, ${describeLoadAverage()} at the start`,
+    pairs: settings.pairs,
+    warmUp: settings.warmUp,
+    baseline: baseline?.commit ?? null,
+    versions: {},
+    roundTrips: [],
+    runs: [],
+    incidents: [],
+  };
+  // Fails now if the file cannot be written.
+  writeResults(settings.out, results);
+  const startedMs = Date.now();
+  return {
+    settings,
+    results,
+    record(run) {
+      results.runs.push(run);
+      writeResults(settings.out, results);
+    },
+    progress: (text) => console.error(`${new Date(Date.now() - startedMs).toISOString().slice(11, 19)} ${text}`),
+  };
+}
+
+async function startCandidates(
+  scope: Scope,
+  { settings, results, progress }: Base,
+  programs: Programs,
+  members: number,
+): Promise<Candidate[]> {
+  const { etcd, goTool, etcd3 } = programs;
+  const candidates: Candidate[] = [];
+  for (const id of candidatesOf(results)) {
+    const name = `${nameOf(results, id)} with ${members} members`;
+    const onIncident = (text: string) => {
+      results.incidents.push(`${name}: ${text}`);
+      progress(`${name}: ${text}`);
+    };
+    progress(`starting ${name}`);
+    const plan = { members, port: settings.port + portOffsets[id], onIncident };
+    const build = id === "etcd" ? null : programs[id];
+    const cluster = await (build === null ? startEtcd(scope, etcd, goTool, plan) : startEpoxy(scope, build, plan));
+    results.versions[id] ??= `${cluster.version}${build === null && etcd3 !== null ? ` (etcd3 ${etcd3Version} for Node.js)` : ""}`;
+    const library = etcd3 === null ? null : (build?.root ?? etcd3);
+    const idleTimeoutMs = idleTimeoutMsPerSecond * settings.seconds;
+    candidates.push(await createCandidate(scope, { id, cluster, goTool, library, idleTimeoutMs, onIncident }));
+  }
+  return candidates;
+}

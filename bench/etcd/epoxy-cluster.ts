@@ -1,0 +1,74 @@
+/** Epoxy as it is deployed: the build, a worker beside each server, Temporal, a peer secret, and Redis with the files of deploy/redis. */
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
+import { clientOf, until } from "../../cli/dev/join.ts";
+import { apiUrl, type DatacenterPlace, peerUrl, redisUrl } from "../../cli/dev/layout.ts";
+import { lastCause } from "../../cli/dev/logs.ts";
+import type { Died } from "../../cli/dev/supervised.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
+import { untilReady } from "../paired/ready.ts";
+import type { Scope } from "../paired/run.ts";
+import { describeRedis, signalAll } from "../stores/paused-cluster.ts";
+import type { Cluster, ClusterPlan } from "./cluster.ts";
+import type { Build } from "./programs.ts";
+
+/** Only guards against a hang. */
+const hangTimeoutMs = 180_000;
+const patient = { timeoutMs: 60_000, maxAttempts: 100 };
+
+export async function startEpoxy(scope: Scope, build: Build, { members, port, onIncident }: ClusterPlan): Promise<Cluster> {
+  const { signal } = scope;
+  const epoxy = join(build.root, "cli", "epoxy.mjs");
+  const onDied = ({ name, how, tail }: Died) => onIncident(`${name} died (${how}): ${lastCause(tail)}`);
+  const cluster = await scope.acquire(
+    startCluster({ datacenters: members, port, epoxy, peerSecret: randomBytes(32).toString("hex"), restart: true, signal }, { onDied }),
+    (started) => {
+      signalAll(started, "SIGCONT");
+      return started.stop();
+    },
+  );
+  const places = cluster.layout.datacenters;
+  const first = places[0] as DatacenterPlace;
+  const endpoints = places.map((place) => apiUrl(place));
+  const { format = 1, replicas } = await viewAt(first);
+  const idOf = (place: DatacenterPlace) => replicas.find(({ name }) => name === place.name)?.id;
+  return {
+    store: "epoxy",
+    version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
+    endpoints,
+    peers: places.map((place) => ({ target: new URL(peerUrl(place)).host, header: `epoxy-from: ${idOf(place)}` })),
+    pids: () => pidsOf(cluster),
+    signal: (name) => signalAll(cluster, name),
+    untilReady: () => untilReady(endpoints, signal),
+    leader: async () => null,
+    setPeerUrls: (urls) => setPeerUrls(places, urls, signal),
+  };
+}
+
+function pidsOf(cluster: LocalCluster): ReturnType<Cluster["pids"]> {
+  const members = cluster.datacenters().map((each) => each.pids());
+  return {
+    store: members.flatMap(({ server, worker, store }) => [...server, ...worker, store]).filter((pid) => pid !== null),
+    temporal: [cluster.temporal.pid()].filter((pid) => pid !== null),
+  };
+}
+
+/** A change of addresses restarts no process, so the servers stay warm. */
+async function setPeerUrls(places: readonly DatacenterPlace[], urls: readonly string[], signal: AbortSignal): Promise<void> {
+  const first = places[0] as DatacenterPlace;
+  const urlOf = (name: string) => urls[places.findIndex((place) => place.name === name)];
+  const replicas = (await viewAt(first)).replicas.map(({ id, name, apiUrl }) => ({ id, name, apiUrl, peerUrl: urlOf(name) }));
+  const client = clientOf(first, [0], patient);
+  await client.setReplicas({ replicas }).finally(() => client.close());
+  for (const place of places) {
+    await until({ deadlineMs: performance.now() + hangTimeoutMs, signal }, async () =>
+      (await viewAt(place)).replicas.every(({ name, peerUrl }) => peerUrl === urlOf(name)),
+    );
+  }
+}
+
+function viewAt(place: DatacenterPlace): Promise<ClusterResponse> {
+  const client = clientOf(place, [0], patient);
+  return client.cluster().finally(() => client.close());
+}

@@ -1,0 +1,73 @@
+/** Computes figures from runs. */
+import type { Region } from "../../cli/dev/wan.ts";
+import { median } from "../paired/rounds.ts";
+import { limitMs, type RegionPart, regionNames, regionsOf } from "./network.ts";
+import { type CandidateId, type CpuMs, candidatesOf, nameOf, type Results, type Run, runsOf } from "./results.ts";
+import { batchKeys, countedBatches, onMachine, type Workload } from "./workloads.ts";
+
+/** A figure of the part on one machine. `of` is NaN for a run that lacks it. */
+export type Figure = { readonly title: string; readonly workload: Workload; readonly digits: number; of(run: Run): number };
+export type Percentile = "p50Ms" | "p99Ms";
+/** The runs of one workload across regions, for one candidate and one place of the leader. */
+export type Series = { readonly candidate: CandidateId; readonly leader: Region | null; readonly runs: readonly Run[] };
+
+export function rateOf(workload: Workload): Figure {
+  const unit = workload.keysPerRequest > 1 ? "keys" : "requests";
+  const of = (run: Run) => (run.requests * workload.keysPerRequest) / run.seconds;
+  return { title: `${workload.title}: ${unit} a second`, workload, digits: 0, of };
+}
+
+export function cpuMsPerKey(run: Run, workload: Workload, group: keyof CpuMs): number {
+  return (run.cpuMs?.[group] ?? Number.NaN) / (run.requests * workload.keysPerRequest);
+}
+
+const { single } = onMachine;
+export const singleP50: Figure = { title: `${single.title}: p50 in ms`, workload: single, digits: 2, of: (run) => run.p50Ms };
+export const singleCpu: Figure = {
+  title: `${single.title}: CPU time of all processes in ms`,
+  workload: single,
+  digits: 2,
+  of: (run) => cpuMsPerKey(run, single, "store"),
+};
+export const bytesPerKey: Figure = {
+  title: `batches of ${batchKeys} keys: bytes between datacenters for each key`,
+  workload: countedBatches,
+  digits: 0,
+  of: (run) => (run.peerBytes ?? Number.NaN) / (run.requests * batchKeys),
+};
+
+export function valuesOf(results: Results, figure: Figure, candidate: CandidateId): number[] {
+  return runsOf(results, "machine", figure.workload, candidate).map(figure.of).filter(Number.isFinite);
+}
+
+/** The ratio within each round that both candidates have finished. */
+export function pairedRatios(results: Results, figure: Figure, candidate: CandidateId, reference: CandidateId): number[] {
+  const references = runsOf(results, "machine", figure.workload, reference);
+  return runsOf(results, "machine", figure.workload, candidate)
+    .flatMap((run) => references.filter(({ round }) => round === run.round).map((other) => figure.of(run) / figure.of(other)))
+    .filter(Number.isFinite);
+}
+
+/** The mean over the regions of latency divided by the network's limit. */
+export function multipleOfLimit({ endpoints }: Run, part: RegionPart, percentile: Percentile): number {
+  const regions = regionsOf[part];
+  const multiples = regions.map((region, index) => (endpoints[index]?.[percentile] ?? Number.NaN) / limitMs(regions, region));
+  return multiples.reduce((sum, each) => sum + each) / multiples.length;
+}
+
+/** Epoxy's builds, and then etcd with its leader in each region. */
+export function seriesOf(results: Results, part: RegionPart, workload: Workload): Series[] {
+  const builds = candidatesOf(results).flatMap((candidate) => (candidate === "etcd" ? [] : [{ candidate, leader: null }]));
+  return [...builds, ...regionsOf[part].map((leader) => ({ candidate: "etcd" as const, leader }))]
+    .map((each) => ({ ...each, runs: runsOf(results, part, workload, each.candidate).filter(({ leader }) => leader === each.leader) }))
+    .filter(({ runs }) => runs.length > 0);
+}
+
+/** The median over the rounds. @param region its index */
+export function latencyMs({ runs }: Series, region: number, percentile: Percentile): number {
+  return median(runs.map(({ endpoints }) => endpoints[region]?.[percentile] ?? Number.NaN));
+}
+
+export function titleOf(results: Results, { candidate, leader }: Series): string {
+  return leader === null ? nameOf(results, candidate) : `etcd, leader in ${regionNames[leader]}`;
+}

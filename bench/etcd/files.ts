@@ -1,0 +1,33 @@
+/** The JSON file of a comparison, and the chart beside it. */
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { CommandError, messageOf } from "../../cli/exit.ts";
+import { chartOf } from "./chart.ts";
+import type { Results } from "./results.ts";
+
+/** Replaces the file atomically, so that an interruption leaves the previous results. */
+export function writeResults(file: string, results: Results): void {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(`${file}.new`, `${JSON.stringify(results)}\n`);
+  renameSync(`${file}.new`, file);
+}
+
+/** @throws CommandError */
+export function readResults(file: string): Results {
+  try {
+    const results = JSON.parse(readFileSync(file, "utf8")) as Results | null;
+    if (results?.format === 1 && Array.isArray(results.runs)) return results;
+    throw new Error("it was not written by this benchmark");
+  } catch (error) {
+    throw new CommandError(`cannot read results from ${file}: ${messageOf(error)}`);
+  }
+}
+
+/** @returns the path of the chart, or null if no regions were measured */
+export function writeChart(resultsFile: string, results: Results): string | null {
+  const chart = chartOf(results);
+  if (chart === null) return null;
+  const file = resultsFile.replace(/\.json$/, ".svg");
+  writeFileSync(file, chart);
+  return file;
+}

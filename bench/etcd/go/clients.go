@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+var value = strings.Repeat("v", 64)
+
+// A client has one connection to one member, and one request in flight. Both stores get their usual Go library.
+type client interface {
+	write(ctx context.Context, key string) error
+	// read is linearizable.
+	read(ctx context.Context, key string) error
+	// batch writes all keys atomically.
+	batch(ctx context.Context, keys []string) error
+	close()
+}
+
+func connect(store, endpoint string) (client, error) {
+	switch store {
+	case "etcd":
+		library, err := connectEtcd(endpoint)
+		return etcdClient{library}, err
+	case "epoxy":
+		return epoxyClient{endpoint, &http.Transport{DisableCompression: true}}, nil
+	}
+	return nil, fmt.Errorf("there is no store %q", store)
+}
+
+func connectEtcd(endpoint string) (*clientv3.Client, error) {
+	// One attempt, so that the library's retries do not hide a failed request.
+	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), MaxUnaryRetries: 1})
+}
+
+type etcdClient struct{ library *clientv3.Client }
+
+func (c etcdClient) write(ctx context.Context, key string) error {
+	_, err := c.library.Put(ctx, key, value)
+	return err
+}
+
+func (c etcdClient) read(ctx context.Context, key string) error {
+	response, err := c.library.Get(ctx, key)
+	if err == nil && len(response.Kvs) == 0 {
+		return fmt.Errorf("the key %s is absent", key)
+	}
+	return err
+}
+
+func (c etcdClient) batch(ctx context.Context, keys []string) error {
+	puts := make([]clientv3.Op, len(keys))
+	for i, key := range keys {
+		puts[i] = clientv3.OpPut(key, value)
+	}
+	_, err := c.library.Txn(ctx).Then(puts...).Commit()
+	return err
+}
+
+func (c etcdClient) close() { c.library.Close() }
+
+type epoxyClient struct {
+	endpoint  string
+	transport *http.Transport
+}
+
+func (c epoxyClient) write(ctx context.Context, key string) error {
+	return c.send(ctx, http.MethodPut, "/v1/kv/"+key, "application/octet-stream", value)
+}
+
+func (c epoxyClient) read(ctx context.Context, key string) error {
+	return c.send(ctx, http.MethodGet, "/v1/kv/"+key, "", "")
+}
+
+func (c epoxyClient) batch(ctx context.Context, keys []string) error {
+	commands := make([]string, len(keys))
+	for i, key := range keys {
+		commands[i] = `{"kind":"set","key":"` + key + `","value":"` + value + `"}`
+	}
+	return c.send(ctx, http.MethodPost, "/v1/proposals", "application/json", `{"commands":[`+strings.Join(commands, ",")+`]}`)
+}
+
+func (c epoxyClient) send(ctx context.Context, method, path, contentType, body string) error {
+	request, err := http.NewRequestWithContext(ctx, method, c.endpoint+path, strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	if contentType != "" {
+		request.Header.Set("Content-Type", contentType)
+	}
+	response, err := c.transport.RoundTrip(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	content, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%d %.200s", response.StatusCode, content)
+	}
+	return err
+}
+
+func (c epoxyClient) close() { c.transport.CloseIdleConnections() }

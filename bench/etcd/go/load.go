@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	requestTimeout = 15 * time.Second
+	failureBackoff = 10 * time.Millisecond
+	// Keys have 16 bytes.
+	contendedKey = "contended-key-00"
+	readKey      = "read-only-key-00"
+)
+
+// load and loadResult are Load and Measured of ../load.ts, which explains their fields.
+type load struct {
+	Store          string
+	Endpoints      []string
+	Clients        int
+	Operation      string
+	KeysPerRequest int
+	ConflictShare  float64
+	Count          int
+	RampSeconds    float64
+	Seconds        float64
+}
+
+type loadResult struct {
+	latencies
+	Seconds    float64     `json:"seconds"`
+	Failed     int         `json:"failed"`
+	FirstError string      `json:"firstError"`
+	Endpoints  []latencies `json:"endpoints"`
+}
+
+// A generator numbers its runs, so that each run writes new keys.
+type generator struct{ runs int }
+
+type operation func(ctx context.Context, c client, newKey func() string) error
+
+func operationOf(l load) (operation, error) {
+	switch l.Operation {
+	case "write":
+		return func(ctx context.Context, c client, newKey func() string) error {
+			if rand.Float64() < l.ConflictShare {
+				return c.write(ctx, contendedKey)
+			}
+			return c.write(ctx, newKey())
+		}, nil
+	case "read":
+		// run writes this key beforehand.
+		return func(ctx context.Context, c client, _ func() string) error { return c.read(ctx, readKey) }, nil
+	case "batch":
+		return func(ctx context.Context, c client, newKey func() string) error {
+			keys := make([]string, l.KeysPerRequest)
+			for i := range keys {
+				keys[i] = newKey()
+			}
+			return c.batch(ctx, keys)
+		}, nil
+	}
+	return nil, fmt.Errorf("there is no operation %q", l.Operation)
+}
+
+func (g *generator) run(l load) (loadResult, error) {
+	g.runs++
+	operate, err := operationOf(l)
+	if err != nil {
+		return loadResult{}, err
+	}
+	clients := make([]client, l.Clients)
+	for i := range clients {
+		if clients[i], err = connect(l.Store, l.Endpoints[i%len(l.Endpoints)]); err != nil {
+			return loadResult{}, err
+		}
+		defer clients[i].close()
+	}
+	t := newTally(min(l.Clients, len(l.Endpoints)))
+	if l.Operation == "read" {
+		t.untilSuccess(0, func(ctx context.Context) error { return clients[0].write(ctx, readKey) })
+	}
+
+	// The requests that may still begin. A timed run sets it to 0 at its end.
+	var remaining atomic.Int64
+	var connected, finished sync.WaitGroup
+	if l.Count > 0 {
+		remaining.Store(int64(l.Count))
+		t.begin()
+	} else {
+		remaining.Store(1 << 62)
+	}
+	connected.Add(len(clients))
+	for i, c := range clients {
+		finished.Go(func() {
+			isConnected := sync.OnceFunc(connected.Done)
+			defer isConnected()
+			newKey := keySequence(g.runs, i)
+			request := func(ctx context.Context) error { return operate(ctx, c, newKey) }
+			for remaining.Add(-1) >= 0 && t.untilSuccess(i%len(l.Endpoints), request) {
+				isConnected()
+			}
+		})
+	}
+	if l.Count > 0 {
+		finished.Wait()
+		t.end()
+		return t.result()
+	}
+	connected.Wait()
+	time.Sleep(durationOf(l.RampSeconds))
+	t.begin()
+	time.Sleep(durationOf(l.Seconds))
+	t.waitForEachEndpoint()
+	t.end()
+	remaining.Store(0)
+	finished.Wait()
+	return t.result()
+}
+
+func keySequence(run, client int) func() string {
+	written := 0
+	return func() string {
+		written++
+		return fmt.Sprintf("%04x%04x%08x", run, client, written)
+	}
+}
+
+func durationOf(seconds float64) time.Duration { return time.Duration(seconds * float64(time.Second)) }

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"sync"
+	"testing"
+	"time"
+)
+
+func TestPercentilesAreByNearestRank(t *testing.T) {
+	var all []time.Duration
+	for ms := 200; ms > 0; ms-- {
+		all = append(all, time.Duration(ms)*time.Millisecond)
+	}
+	if got, want := summarize(all), (latencies{Requests: 200, P50Ms: 100, P99Ms: 198}); got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestWritesNewKeysByCountAndCountsFailures(t *testing.T) {
+	var mutex sync.Mutex
+	requests, paths := 0, map[string]bool{}
+	server := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		mutex.Lock()
+		defer mutex.Unlock()
+		if requests++; requests <= 3 {
+			http.Error(response, "overloaded", http.StatusTooManyRequests)
+		} else {
+			paths[request.URL.Path] = true
+		}
+	}))
+	defer server.Close()
+	g := new(generator)
+	writes := load{Store: "epoxy", Endpoints: []string{server.URL}, Clients: 4, Operation: "write", Count: 50}
+	result, err := g.run(writes)
+	check(t, err)
+	if result.Requests != 50 || result.Failed < 3 || result.FirstError == "" {
+		t.Errorf("got %+v", result)
+	}
+	_, err = g.run(writes)
+	check(t, err)
+	if len(paths) < 100 {
+		t.Errorf("two runs of 50 writes wrote %d keys", len(paths))
+	}
+}

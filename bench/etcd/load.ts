@@ -1,0 +1,31 @@
+/** The interface of the two load generators: go/load.go, and service.ts for the client libraries of Node.js. */
+
+/** Closed loops. Keys have 16 bytes and values 64. */
+export type Load = {
+  readonly store: "etcd" | "epoxy";
+  readonly endpoints: readonly string[];
+  /** Spread evenly over the endpoints, from the first. */
+  readonly clients: number;
+  /** Writes and batches have new keys. Reads are linearizable, and of one key. */
+  readonly operation: "write" | "read" | "batch";
+  readonly keysPerRequest: number;
+  /** The share of writes that go to one common key. */
+  readonly conflictShare: number;
+} & Length;
+
+/** A number of successful requests, or a time. The ramp begins when every client has had a response, and is not measured. */
+export type Length = { readonly count: number } | { readonly rampSeconds: number; readonly seconds: number };
+
+/** Of the requests that succeeded in the measured period. A failed request is retried, and its latency includes all attempts. */
+export type Latencies = { readonly requests: number; readonly p50Ms: number; readonly p99Ms: number };
+export type Measured = Latencies & {
+  readonly seconds: number;
+  /** The failed attempts of the whole run, including its ramp. */
+  readonly failed: number;
+  readonly firstError: string;
+  /** For each endpoint that had clients. Empty for a client library, which chooses its endpoint itself. */
+  readonly endpoints: readonly Latencies[];
+};
+
+/** A generator reports the bounds of the measured period, so that CPU times can be read then. */
+export type LoadEvent = "begin" | "end";

@@ -1,0 +1,118 @@
+/** The schedule of each part: the cold runs, the warm-up and the rounds. */
+import type { Region } from "../../cli/dev/wan.ts";
+import { CommandError } from "../../cli/exit.ts";
+import { formatNumber } from "../paired/report.ts";
+import { inTurn } from "../paired/rounds.ts";
+import type { Candidate } from "./candidate.ts";
+import type { Length } from "./load.ts";
+import { leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
+import { nameOf, type Results, type Run } from "./results.ts";
+import type { Settings } from "./settings.ts";
+import { acrossRegions, countedBatches, onMachine, type Part, type Workload } from "./workloads.ts";
+
+export type Sitting = {
+  readonly settings: Settings;
+  readonly results: Results;
+  readonly candidates: readonly Candidate[];
+  /** Adds a run to the results, and saves them. */
+  record(run: Run): void;
+  progress(text: string): void;
+};
+type Turn = Pick<Run, "part" | "round" | "leader"> & { readonly candidate: Candidate };
+
+/** A request across regions takes long, so a run needs more time for its percentiles. */
+const regionsTimeFactor = 1.5;
+/** The batches of one count of bytes, for each second of `--seconds`. */
+const countedBatchesPerSecond = 6;
+
+/** etcd's leader is the first member, to which a single client and the Node service connect. */
+export async function measureMachine(sitting: Sitting): Promise<void> {
+  const { candidates, settings } = sitting;
+  const { pairs, seconds } = settings;
+  const timed = { rampSeconds: seconds / 8, seconds };
+  const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({ part: "machine", candidate, round, leader: null });
+  const { writes64, ...others } = onMachine;
+  for (const candidate of candidates) {
+    await candidate.takeTurn(0, async () => {
+      for (const workload of [onMachine.single, writes64]) sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed));
+      await warmUp(sitting, "machine", candidate, [writes64, ...Object.values(others)]);
+    });
+  }
+  for (let round = 0; round < pairs; round++) {
+    for (const candidate of inTurn(candidates, round)) {
+      await candidate.takeTurn(0, async () => {
+        for (const workload of Object.values(onMachine)) sitting.record(await run(sitting, turnOf(candidate, round), workload, timed));
+      });
+    }
+  }
+  // Bytes hardly depend on the machine's speed, so each candidate has all its rounds in one turn.
+  for (const candidate of candidates) {
+    await candidate.takeTurn(0, async () => {
+      await candidate.useRelay();
+      let before = await candidate.peerBytes();
+      for (let round = 0; round < pairs; round++) {
+        const counted = await run(sitting, turnOf(candidate, round), countedBatches, {
+          count: Math.ceil(countedBatchesPerSecond * seconds),
+        });
+        const after = await candidate.peerBytes();
+        sitting.record({ ...counted, peerBytes: after - before });
+        before = after;
+      }
+    });
+  }
+}
+
+/** @param isWarm whether the clusters have had the warm-up of the part on one machine */
+export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
+  const { candidates, settings } = sitting;
+  const regions: readonly Region[] = regionsOf[part];
+  const seconds = regionsTimeFactor * settings.seconds;
+  const workloads = Object.values(acrossRegions);
+  for (const candidate of candidates) {
+    await candidate.takeTurn(0, async () => {
+      await warmUp(sitting, part, candidate, isWarm ? workloads : [onMachine.writes64, ...workloads]);
+      await candidate.useRelay();
+    });
+  }
+  for (let round = 0; round < settings.pairs; round++) {
+    for (const candidate of inTurn(candidates, round)) {
+      for (const leader of candidate.id === "etcd" ? leadersOfRound(regions, round, settings.pairs) : [null]) {
+        await candidate.takeTurn(leader === null ? 0 : regions.indexOf(leader), async () => {
+          await candidate.delay(regions);
+          for (const workload of workloads) {
+            const measured = await run(sitting, { part, candidate, round, leader }, workload, { rampSeconds: seconds / 10, seconds });
+            checkDelayed(measured, regions);
+            sitting.record(measured);
+          }
+        });
+      }
+    }
+  }
+}
+
+async function warmUp(sitting: Sitting, part: Part, candidate: Candidate, workloads: readonly Workload[]): Promise<void> {
+  for (const workload of workloads) {
+    const count = workload.warmUp(sitting.settings.warmUp);
+    if (count > 0) sitting.record(await run(sitting, { part, candidate, round: "warm-up", leader: null }, workload, { count }));
+  }
+}
+
+async function run({ results, progress }: Sitting, turn: Turn, workload: Workload, length: Length): Promise<Run> {
+  const { part, candidate, round, leader } = turn;
+  const measured = await candidate.run(workload, length);
+  const { requests, seconds, p50Ms, p99Ms, failed, firstError } = measured;
+  const phase = typeof round === "number" ? `round ${round + 1}` : round;
+  const name = `${nameOf(results, candidate.id)}${leader === null ? "" : ` led from ${leader}`}`;
+  const figures = `${formatNumber(requests / seconds)} a second, p50 ${formatNumber(p50Ms, 2)} ms, p99 ${formatNumber(p99Ms, 2)} ms`;
+  progress(`${part}, ${phase}, ${name}, ${workload.title}: ${figures}${failed === 0 ? "" : `, ${failed} failed (${firstError})`}`);
+  return { ...turn, candidate: candidate.id, workload: workload.id, ...measured };
+}
+
+/** @throws CommandError if a latency is below the network's limit, which means that peers bypass the delay */
+function checkDelayed({ candidate, workload, endpoints }: Run, regions: readonly Region[]): void {
+  const tooFast = regions.find((region, index) => (endpoints[index]?.p50Ms ?? 0) < limitMs(regions, region));
+  if (tooFast !== undefined)
+    throw new CommandError(
+      `${candidate} was faster than the network allows in ${tooFast} (${workload}): its peers bypass the relay's delay`,
+    );
+}

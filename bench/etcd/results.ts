@@ -1,0 +1,55 @@
+/** The raw figures of a comparison, from which the tables and the chart are computed. */
+import type { Region } from "../../cli/dev/wan.ts";
+import type { Measured } from "./load.ts";
+import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
+
+export type CandidateId = "etcd" | "epoxy" | "baseline";
+
+/** In the measured period. `store` is all members: for Epoxy their servers, workers and Redis. */
+export type CpuMs = { readonly store: number; readonly temporal: number; readonly generator: number; readonly relay: number };
+export type Run = Measured & {
+  readonly part: Part;
+  readonly workload: Workload["id"];
+  readonly candidate: CandidateId;
+  /** The number of the round from 0, or the phase before the rounds. */
+  readonly round: number | "cold" | "warm-up";
+  /** The region of etcd's leader. null for Epoxy, and on one machine. */
+  readonly leader: Region | null;
+  /** null if a process ended during the run. */
+  readonly cpuMs: CpuMs | null;
+  /** What the members sent to each other. Only runs that count it have it. */
+  readonly peerBytes?: number;
+};
+export type RoundTrip = { readonly from: Region; readonly to: Region; readonly measuredMs: number };
+
+export type Results = {
+  readonly format: 1;
+  readonly command: string;
+  readonly startedAt: string;
+  readonly machine: string;
+  readonly pairs: number;
+  readonly warmUp: WarmUpCounts;
+  /** The abbreviated commit of the baseline, if there is one. */
+  readonly baseline: string | null;
+  readonly versions: Partial<Record<CandidateId, string>>;
+  /** Through the relay. */
+  readonly roundTrips: RoundTrip[];
+  readonly runs: Run[];
+  /** What may have distorted the figures, such as a process that died. */
+  readonly incidents: string[];
+};
+
+export function candidatesOf({ baseline }: Results): CandidateId[] {
+  return baseline === null ? ["etcd", "epoxy"] : ["etcd", "epoxy", "baseline"];
+}
+
+export function nameOf({ baseline }: Results, candidate: CandidateId): string {
+  return { etcd: "etcd", epoxy: "Epoxy", baseline: `Epoxy at ${baseline}` }[candidate];
+}
+
+/** The runs of the rounds, in order. */
+export function runsOf({ runs }: Results, part: Part, workload: Workload, candidate: CandidateId): Run[] {
+  return runs.filter(
+    (run) => run.part === part && run.workload === workload.id && run.candidate === candidate && typeof run.round === "number",
+  );
+}

@@ -1,0 +1,64 @@
+/** The options of the comparison with etcd. */
+import { join, resolve } from "node:path";
+import { integer, numberOf } from "../../cli/context.ts";
+import { UsageError } from "../../cli/exit.ts";
+import { packageRoot } from "../../cli/package-root.ts";
+import { type Part, parts, type WarmUpCounts } from "./workloads.ts";
+
+export type Settings = {
+  readonly parts: readonly Part[];
+  readonly baseline: string | null;
+  readonly pairs: number;
+  readonly seconds: number;
+  readonly warmUp: WarmUpCounts;
+  readonly out: string;
+  readonly from: string | null;
+  readonly port: number;
+};
+type Options = { readonly [Name in keyof typeof optionTypes]?: string | undefined };
+
+const text = { type: "string" } as const;
+export const optionTypes = {
+  parts: text,
+  baseline: text,
+  pairs: text,
+  seconds: text,
+  "warmup-writes": text,
+  "warmup-single": text,
+  out: text,
+  from: text,
+  port: text,
+};
+const countRange = { min: 1, max: 10_000_000 };
+
+/** @throws UsageError */
+export function settingsOf(options: Options): Settings {
+  const other = Object.keys(options).find((name) => name !== "from");
+  if (options.from !== undefined && other !== undefined) throw new UsageError(`--from measures nothing: leave out --${other}`);
+  const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
+  return {
+    parts: partsOf(options.parts ?? parts.join(",")),
+    baseline: options.baseline ?? null,
+    pairs: integer("--pairs", options.pairs ?? "5", { min: 1, max: 100 }),
+    seconds: numberOf("--seconds", options.seconds ?? "2", 0.1, 600),
+    warmUp: {
+      writes: integer("--warmup-writes", options["warmup-writes"] ?? "100000", countRange),
+      single: integer("--warmup-single", options["warmup-single"] ?? "20000", countRange),
+    },
+    out: jsonFile("--out", options.out ?? join(packageRoot, ".epoxy", `etcd-${time}.json`)),
+    from: options.from === undefined ? null : jsonFile("--from", options.from),
+    port: integer("--port", options.port ?? "16100", { min: 1_024, max: 65_000 }),
+  };
+}
+
+function partsOf(list: string): Part[] {
+  const names = list.split(",");
+  const unknown = names.find((name) => !parts.some((part) => part === name));
+  if (unknown !== undefined) throw new UsageError(`--parts has no part ${JSON.stringify(unknown)}: choose from ${parts.join(", ")}`);
+  return parts.filter((part) => names.includes(part));
+}
+
+function jsonFile(option: string, path: string): string {
+  if (!path.endsWith(".json")) throw new UsageError(`${option} must name a .json file, not ${JSON.stringify(path)}`);
+  return resolve(path);
+}

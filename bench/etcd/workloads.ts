@@ -1,0 +1,62 @@
+/** What is measured. A workload that is added to a list here is warmed up, measured and reported. */
+import type { Load } from "./load.ts";
+
+export const parts = ["machine", "three", "five"] as const;
+export type Part = (typeof parts)[number];
+export type WarmUpCounts = { readonly writes: number; readonly single: number };
+
+export type Workload = Pick<Load, "operation" | "keysPerRequest" | "conflictShare"> & {
+  /** Identifies its runs in the JSON file. */
+  readonly id: string;
+  readonly title: string;
+  readonly generator: "go" | "node";
+  clients(members: number): number;
+  /** The requests of its warm-up. 0 if another workload warms up the same code. */
+  warmUp(counts: WarmUpCounts): number;
+};
+
+export const batchKeys = 500;
+const writes = { generator: "go", operation: "write", keysPerRequest: 1, conflictShare: 0, warmUp: () => 0 } as const;
+const reads = { ...writes, operation: "read" } as const;
+const service = { ...writes, generator: "node" } as const;
+
+function shareOfWrites(share: number): Workload["warmUp"] {
+  return (counts) => Math.ceil(share * counts.writes);
+}
+
+/** In the order of a turn. The light ones are first, so that the deferred work of the heavy ones does not fall into their runs. */
+export const onMachine = {
+  single: { ...writes, id: "write-1", title: "writes, one client", clients: () => 1, warmUp: (counts) => counts.single },
+  reads: { ...reads, id: "read-64", title: "linearizable reads, 64 clients", clients: () => 64, warmUp: shareOfWrites(0.2) },
+  writes64: { ...writes, id: "write-64", title: "writes, 64 clients", clients: () => 64, warmUp: shareOfWrites(1) },
+  writes256: { ...writes, id: "write-256", title: "writes, 256 clients", clients: () => 256 },
+  service64: { ...service, id: "service-64", title: "a Node service, 64 calls", clients: () => 64, warmUp: shareOfWrites(0.2) },
+  service256: { ...service, id: "service-256", title: "a Node service, 256 calls", clients: () => 256 },
+  batches: {
+    ...writes,
+    id: "batch",
+    title: `batches of ${batchKeys} keys, 6 clients`,
+    operation: "batch",
+    keysPerRequest: batchKeys,
+    clients: () => 6,
+    warmUp: shareOfWrites(0.3 / batchKeys),
+  },
+} as const satisfies Record<string, Workload>;
+
+/** The batches again, through the relay, which counts their bytes. */
+export const countedBatches: Workload = { ...onMachine.batches, id: "batch-bytes", title: "batches through the relay" };
+
+/** Each of these needs a quorum, so its latency cannot be below the network's limit. */
+export const acrossRegions = {
+  single: { ...writes, id: "region-write-1", title: "writes, 1 client a region", clients: (n) => n, warmUp: (counts) => counts.single },
+  reads: { ...reads, id: "region-read-1", title: "linearizable reads, 1 client a region", clients: (n) => n, warmUp: shareOfWrites(0.05) },
+  many: { ...writes, id: "region-write-16", title: "writes, 16 clients a region", clients: (n) => 16 * n },
+  conflicts: {
+    ...writes,
+    id: "region-conflict-16",
+    title: "writes, 16 clients a region, 25 % conflicts",
+    conflictShare: 0.25,
+    clients: (n) => 16 * n,
+    warmUp: shareOfWrites(0.05),
+  },
+} as const satisfies Record<string, Workload>;
