@@ -6,5 +6,15 @@ import { section7 } from "./section-7.ts";
 import { section10 } from "./section-10.ts";
 import { shortCommits } from "./short-commits.ts";
 import { tombstones } from "./tombstones.ts";
+import { voterCommits } from "./voter-commits.ts";
 
-export const mutants: readonly Mutant[] = [...section7, ...section10, ...lists, ...shortCommits, ...leases, ...keys, ...tombstones];
+export const mutants: readonly Mutant[] = [
+  ...section7,
+  ...voterCommits,
+  ...section10,
+  ...lists,
+  ...shortCommits,
+  ...leases,
+  ...keys,
+  ...tombstones,
+];

@@ -10,6 +10,7 @@ import { assignIncarnation } from "../../proposals/recovery/storage-check.ts";
 import { type OperationOutcome, openMemoryStore } from "../../proposals/store/memory.ts";
 import { sleepBy } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import type { Limits } from "../../protocol/limits.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import type { SimDatacenter } from "../../sim/datacenter.ts";
 import { short } from "../../sim/trace.ts";
@@ -31,7 +32,7 @@ export type Node = {
 /** The wall clock of virtual time 0. */
 export const WALL_START_MS = 1_750_000_000_000;
 
-export async function openNode(world: World, datacenter: SimDatacenter, peers: (node: () => Node) => Peers): Promise<Node> {
+export async function openNode(world: World, datacenter: SimDatacenter, peers: (node: () => Node) => Peers, limits: Limits): Promise<Node> {
   const name = `${datacenter.number}s${++datacenter.opened}`;
   const rng = world.rng.fork(name);
   const kill = () => {
@@ -39,7 +40,7 @@ export async function openNode(world: World, datacenter: SimDatacenter, peers: (
     store.kill();
     node.ctx.stop.abort();
   };
-  const { limits, formats } = world;
+  const { formats } = world;
   const store = openMemoryStore({
     limits,
     disk: datacenter.disk,

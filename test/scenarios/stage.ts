@@ -8,7 +8,7 @@ import { openMemoryStore } from "../../proposals/store/memory.ts";
 import { createUnencodedCodec } from "../../proposals/store/record-codec.ts";
 import { linkText } from "../../protocol/chain.ts";
 import { ownerOf } from "../../protocol/ids.ts";
-import { defaultLimits as limits } from "../../protocol/limits.ts";
+import { type Limits, defaultLimits as limits } from "../../protocol/limits.ts";
 import { encodeMembers } from "../../protocol/members.ts";
 import { NOTHING_SETTLED } from "../../protocol/settled.ts";
 import type { ChainLink, Command, Epoch, InstanceRecord, Member, Members, ReplicaId, Write } from "../../protocol/types.ts";
@@ -39,7 +39,9 @@ export type Stage = {
   node(datacenter: number): Node;
   live(): Node[];
   addDatacenter(number: number): Promise<Node>;
-  restart(datacenter: number): Promise<Node>;
+  restart(datacenter: number, limits?: Limits): Promise<Node>;
+  /** Makes the datacenter's other server the one that `node` returns, and starts it if there is none. */
+  switchServer(datacenter: number): Promise<void>;
   /** Everything that can happen without a message or a timer. */
   rest(): Promise<void>;
   advance(ms: number): Promise<void>;
@@ -54,6 +56,7 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
   const names = createNames();
   const datacenters = new Map<number, SimDatacenter>();
   const nodes = new Map<number, Node>();
+  const otherServers = new Map<number, Node>();
   const proposed = new Map<readonly Command[], string>();
 
   const advance = async (ms: number) => {
@@ -70,8 +73,8 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
     return node?.alive === true ? node : null;
   };
   const network = createNetwork({ watch, world, observer, names, node: alive, siteAt: (url) => Number(/\d+/.exec(url)?.[0] ?? 0), rest });
-  const open = async (datacenter: SimDatacenter): Promise<Node> => {
-    const node = await openNode(world, datacenter, network.peers);
+  const open = async (datacenter: SimDatacenter, own: Limits = world.limits): Promise<Node> => {
+    const node = await openNode(world, datacenter, network.peers, own);
     nodes.set(datacenter.number, node);
     return node;
   };
@@ -97,32 +100,40 @@ export function createStage(watch: (event: MessageEvent) => void = () => {}): St
       followNames(stage, datacenter);
       return open(datacenter);
     },
-    async restart(number) {
+    async restart(number, own) {
       const datacenter = datacenters.get(number);
       if (datacenter === undefined || alive(number) !== null) throw new ScriptError(`replica ${number} is not down`);
-      return open(datacenter);
+      return open(datacenter, own);
+    },
+    async switchServer(number) {
+      const present = stage.node(number);
+      nodes.set(number, otherServers.get(number) ?? (await open(present.datacenter)));
+      otherServers.set(number, present);
     },
     rest,
     advance,
-    async sync(numbers) {
-      const walks = Promise.all(numbers.map((number) => syncStep(stage.node(number).parts)));
-      let isDone = false;
-      void walks.then(() => {
-        isDone = true;
-      });
-      for (let rounds = 0; rounds < 20 && !isDone; rounds++) {
-        await rest();
-        for (const kind of ["sync", "fetchConfig", "updateConfig"]) {
-          for (const message of network.matching({ from: "*", to: "*", kind, id: null }, "sent")) {
-            if ((await network.arrive(message)) !== null) await network.comeBack(message);
-          }
-        }
-      }
-      // A peer that does not respond is waited for as long as a round lasts.
-      if (!isDone) await advance(600);
-    },
+    sync: (numbers) => sync(stage, numbers),
   };
   return stage;
+}
+
+async function sync(stage: Stage, numbers: readonly number[]): Promise<void> {
+  const { network, rest, advance } = stage;
+  const walks = Promise.all(numbers.map((number) => syncStep(stage.node(number).parts)));
+  let isDone = false;
+  void walks.then(() => {
+    isDone = true;
+  });
+  for (let rounds = 0; rounds < 20 && !isDone; rounds++) {
+    await rest();
+    for (const kind of ["sync", "fetchConfig", "updateConfig"]) {
+      for (const message of network.matching({ from: "*", to: "*", kind, id: null }, "sent")) {
+        if ((await network.arrive(message)) !== null) await network.comeBack(message);
+      }
+    }
+  }
+  // A peer that does not respond is waited for as long as a round lasts.
+  if (!isDone) await advance(600);
 }
 
 /** A name is bound when its instance is first written; what is proposed again after a Nop is called x', x'' and so on. */

@@ -111,7 +111,22 @@ export const steps: readonly Form[] = [
     pattern: form(String.raw`restart ((?:\d+ ?)+)`),
     async play(stage, [datacenters]) {
       for (const datacenter of words(datacenters)) await stage.restart(Number(datacenter));
-      await stage.sync(stage.live().map(({ datacenter }) => datacenter.number));
+      await syncAll(stage);
+    },
+  },
+  {
+    pattern: form(String.raw`downgrade (\d+)`),
+    async play(stage, [datacenter]) {
+      stage.node(Number(datacenter)).kill();
+      await stage.restart(Number(datacenter), { ...stage.world.limits, voterCommits: 0 });
+      await syncAll(stage);
+    },
+  },
+  {
+    pattern: form(String.raw`switch server (\d+)`),
+    async play(stage, [datacenter]) {
+      await stage.switchServer(Number(datacenter));
+      await syncAll(stage);
     },
   },
   {
@@ -129,8 +144,7 @@ export const steps: readonly Form[] = [
   },
   {
     pattern: form(String.raw`sync(?: ((?:\d+ ?)+))?`),
-    play: (stage, [datacenters]) =>
-      stage.sync(datacenters === undefined ? stage.live().map(({ datacenter }) => datacenter.number) : words(datacenters).map(Number)),
+    play: (stage, [datacenters]) => (datacenters === undefined ? syncAll(stage) : stage.sync(words(datacenters).map(Number))),
   },
   { pattern: form("settle"), play: settle },
   {
@@ -142,6 +156,10 @@ export const steps: readonly Form[] = [
     play: (stage, [what, datacenter]) => changeStorage(stage, what as "keep", Number(datacenter)),
   },
 ];
+
+function syncAll(stage: Stage): Promise<void> {
+  return stage.sync(stage.live().map(({ datacenter }) => datacenter.number));
+}
 
 export function words(text: string | undefined): string[] {
   return (text ?? "").split(/\s+/).filter(Boolean);
