@@ -21,6 +21,8 @@ export type Setting = {
   readonly protocol: ProtocolName;
   /** Index in `placement`; of use to multi-paxos alone. */
   readonly leader: number;
+  /** Index of the datacenter to which all clients send their writes of the hot key. With null, each uses its own. */
+  readonly hotKeyAt: number | null;
   readonly workload: Workload;
   /** The measured virtual time, and the warm-up before it. */
   readonly seconds: number;
@@ -92,6 +94,7 @@ export const defaults = {
     valueBytes: 16,
   },
   leader: 0,
+  hotKeyAt: null,
   seconds: 10,
   warmupSeconds: 2,
   overheadMs: 0,

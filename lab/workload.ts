@@ -1,7 +1,10 @@
 /** Generates the clients' requests. */
 import type { Rng } from "../sim/random.ts";
 import { pause, type World } from "../sim/world.ts";
+import { oneWay } from "./delay.ts";
 import type { Cluster, Operation, Setting, Workload } from "./setting.ts";
+
+const HOT_KEY = "hot";
 
 /** Sends requests from every live region until `endMs`, and resolves once all have completed. */
 export async function runWorkload(world: World, cluster: Cluster, setting: Setting, endMs: number): Promise<Operation[]> {
@@ -24,7 +27,17 @@ export async function runWorkload(world: World, cluster: Cluster, setting: Setti
       chain: 0,
     };
     operations.push(operation);
-    return cluster.run(operation);
+    const at = operation.key === HOT_KEY && !operation.isRead ? (setting.hotKeyAt ?? datacenter) : datacenter;
+    return at === datacenter ? cluster.run(operation) : runRemotely(operation, at, rng);
+  };
+  const runRemotely = async (operation: Operation, at: number, rng: Rng): Promise<void> => {
+    const { datacenter } = operation;
+    await pause(world, oneWay(setting, rng, datacenter, at));
+    const remote: Operation = { ...operation, datacenter: at };
+    await cluster.run(remote);
+    const backMs = oneWay(setting, rng, at, datacenter);
+    await pause(world, backMs);
+    Object.assign(operation, remote, { datacenter, endMs: remote.endMs === null ? null : remote.endMs + backMs });
   };
   const closed = async (datacenter: number, rng: Rng) => {
     // Stagger the clients' starts.
@@ -56,7 +69,7 @@ export async function runWorkload(world: World, cluster: Cluster, setting: Setti
 }
 
 function keyPicker({ keys }: Workload): (rng: Rng, number: number) => string {
-  if (keys.kind === "conflicts") return (rng, number) => (rng.chance(keys.share) ? "hot" : `own${number}`);
+  if (keys.kind === "conflicts") return (rng, number) => (rng.chance(keys.share) ? HOT_KEY : `own${number}`);
   const { exponent, count } = keys;
   // The cumulative distribution by rank, for binary search.
   const upTo = new Float64Array(count);

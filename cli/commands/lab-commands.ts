@@ -16,6 +16,7 @@ export function registerLabCommands(program: Command): void {
     .option("--leader <region>", "the leader's region for multi-paxos (default the first region)")
     .option("--reads <share>", "share of reads, from 0 to 1 (default 0)")
     .option("--conflicts <share>", "share of operations on one hot key, from 0 to 1 (default 0.02)")
+    .option("--hot-key-at <region>", "send all writes of the hot key to this datacenter (default: each client's own)")
     .option("--zipf <exponent>", "choose keys by Zipf's law instead, for example 0.9")
     .option("--keys <n>", "number of keys with --zipf (default 1000000)")
     .option("--clients <n>", "clients in each region, each with one request at a time (default 16)")

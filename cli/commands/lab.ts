@@ -21,6 +21,7 @@ type Options = Partial<
     | "leader"
     | "reads"
     | "conflicts"
+    | "hotKeyAt"
     | "zipf"
     | "keys"
     | "clients"
@@ -124,6 +125,7 @@ function settingOf(options: Options): Omit<Setting, "protocol"> {
     matrix,
     placement,
     leader: indexOf("--leader", options.leader) ?? 0,
+    hotKeyAt: indexOf("--hot-key-at", options.hotKeyAt),
     down: indexOf("--down", options.down),
     seconds: numberOf("--seconds", options.seconds ?? `${defaults.seconds}`, 2, 3_600),
     overheadMs: numberOf("--overhead", options.overhead ?? "0", 0, 1_000),

@@ -50,6 +50,13 @@ describe("without conflicts a write takes the round trip to the quorum", () => {
   });
 });
 
+test("a hot key that is written in one datacenter takes the round trip to it, and one to its quorum", async () => {
+  const placement = ["CA", "VA", "EU"];
+  const report = await runSetting(setting("epaxos-star", 1, { placement, hotKeyAt: 1 }));
+  assertWrites(report, (region) => roundTripMs(builtIn, region, "VA") + quorumMs(builtIn, "VA", placement, 2));
+  assert.equal(report.fastShare, 1);
+});
+
 test("a linearizable read of the shipped protocol takes the round trip to a majority", async () => {
   const workload = { ...setting("epaxos-star", 0).workload, readShare: 1 };
   const report = await runSetting(setting("epaxos-star", 0, { workload }));
@@ -93,6 +100,9 @@ test("a pair measured from both ends has two figures, each for its own direction
 test("an invalid setting is rejected with an explanation", async () => {
   await assert.rejects(runSetting(setting("atlas-f2", 0, { placement: ["CA", "VA", "EU"] })), LabInputError);
   await assert.rejects(runSetting(setting("tempo-f1", 0, { down: 1 })), LabInputError);
+  await assert.rejects(runSetting(setting("epaxos-star", 1, { down: 1, hotKeyAt: 1 })), /hot key's datacenter is down/);
+  const workload = { ...setting("epaxos-star", 0).workload, keys: { kind: "zipf", exponent: 1, count: 10 } as const };
+  await assert.rejects(runSetting(setting("epaxos-star", 0, { workload, hotKeyAt: 1 })), /no single hot key/);
   assert.throws(() => parseMatrix('{"a-b": -1}'), /a-b must be milliseconds/);
   assert.throws(() => parseMatrix('{"ab": 1}'), /two regions/);
 });
