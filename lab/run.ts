@@ -59,7 +59,8 @@ function check({ placement, protocol, down, seconds, leader, hotKeyAt, workload 
   if (/-f2$/.test(protocol) && n < 5) throw new LabInputError(`${protocol} takes at least 5 datacenters`);
   if (!(seconds >= 2)) throw new LabInputError("a run takes at least 2 seconds: the first one does not count");
   if (leader < 0 || leader >= n || (down !== null && down >= n)) throw new LabInputError("there is no such datacenter");
-  if (hotKeyAt !== null && workload.keys.kind === "zipf") throw new LabInputError("Zipf keys have no single hot key to route: use --conflicts");
+  if (hotKeyAt !== null && workload.keys.kind === "zipf")
+    throw new LabInputError("Zipf keys have no single hot key to route: use --conflicts");
   if (hotKeyAt !== null && hotKeyAt === down) throw new LabInputError("the hot key's datacenter is down: choose another region for it");
   for (const share of [workload.readShare, workload.keys.kind === "conflicts" ? workload.keys.share : 0])
     if (!(share >= 0 && share <= 1)) throw new LabInputError(`a share is a number from 0 to 1, not ${share}`);
