@@ -21,19 +21,28 @@ export function toBytes(given: Bytes | WireBytes, what: string): Uint8Array {
   throw new TypeError(`${what} must be text or bytes (a Uint8Array), not ${kindOf(given)}`);
 }
 
+/** As `toBytes`, but text is encoded into Node's shared buffer pool, which is faster. The result must not reach the application. */
+export function toPooledBytes(given: Bytes | WireBytes, what: string): Uint8Array {
+  return hasBuffer && typeof given === "string" ? Buffer.from(utf8Text(given, what)) : toBytes(given, what);
+}
+
 /** Matches a lone surrogate, as left by splitting text within a character. `isWellFormed` is missing in browsers from before 2024. */
-const HALF = /\p{Surrogate}/gu;
+const HALF = /\p{Surrogate}/u;
+
+export function isWellFormed(text: string): boolean {
+  return !HALF.test(text);
+}
 
 /** The text as UTF-8 would round-trip it. Encoders replace a lone surrogate with U+FFFD, so different keys may collide. */
 function utf8Text(text: string, what: string): string {
-  if (text.search(HALF) < 0) return text;
+  if (isWellFormed(text)) return text;
   reportMisuse(`${halved(what)}${isStrictMode() ? "" : ". U+FFFD is sent in its place, as for all such text"}`);
-  return text.replace(HALF, "\ufffd");
+  return text.replace(new RegExp(HALF, "gu"), "\ufffd");
 }
 
 /** @throws TypeError for text without a UTF-8 form, where the server has always refused it */
 export function checkText(text: string, what: string): string {
-  if (text.search(HALF) < 0) return text;
+  if (isWellFormed(text)) return text;
   throw new TypeError(halved(what));
 }
 

@@ -1,5 +1,5 @@
 /** The client's calls for commands that are executed together: `POST /v1/proposals`. */
-import { type Bytes, checkText, toWire, type WireBytes, wireOf } from "./bytes.ts";
+import { type Bytes, checkText, isWellFormed, toWire, type WireBytes, wireOf } from "./bytes.ts";
 import { NothingHappened } from "./errors.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { type Call, type EndpointResponse, jsonWith } from "./outcome.ts";
@@ -99,17 +99,21 @@ export function notApplied(why: Readonly<Record<string, unknown>>, endpoint: str
 }
 
 function proposal(commands: readonly CommandJson[], options: WriteOptions): Call<ProposalResponse> {
-  const call = { method: "POST", path: "/v1/proposals", take: jsonWith<ProposalResponse>("instance", "results") } as const;
   // Reads need no idempotency key: a repeated read does no harm, and every datacenter would store the result under the key for hours.
   const needsKey = options.idempotencyKey !== undefined || commands.some((command) => command?.kind !== "get");
   const newer = commands.some((command) => command?.kind === "add" && ("min" in command || "max" in command)) ? "limits of add" : undefined;
-  if (needsKey) return { ...call, ...jsonBody({ commands }), ...keyed(options), newer };
-  return { ...call, ...jsonBody({ commands }), ...callOptionsOf(options), effect: "read", needs: "shared", canMultiplex: true };
+  const { headers, body } = jsonBody({ commands });
+  const request = { method: "POST", path: "/v1/proposals", headers, body, take: proposalOf, newer } as const;
+  if (needsKey) return keyedCall(request, options);
+  return { effect: "read", needs: "shared", canMultiplex: true, ...request, ...callOptionsOf(options) };
 }
+
+export const proposalOf = jsonWith<ProposalResponse>("instance", "results");
+export const jsonHeaders: Readonly<Record<string, string>> = { "content-type": "application/json" };
 
 /** @throws TypeError for text without a UTF-8 form, and for NaN and infinity: JSON would turn them into null, which deletes a key */
 export function jsonBody(value: object): { headers: Record<string, string>; body: string } {
-  return { headers: { "content-type": "application/json" }, body: JSON.stringify(value, withBytesAsText) };
+  return { headers: jsonHeaders, body: JSON.stringify(value, withBytesAsText) };
 }
 
 function withBytesAsText(this: unknown, name: string, value: unknown): unknown {
@@ -119,14 +123,17 @@ function withBytesAsText(this: unknown, name: string, value: unknown): unknown {
   if (typeof given === "number" && !Number.isFinite(given))
     throw new TypeError(`${name} is ${given}, which cannot be sent: give a finite number`);
   // The elements of a list have numbers as names.
-  if (typeof value === "string") checkText(value, /^\d/.test(name) ? "an expected value" : name);
+  if (typeof value === "string" && !isWellFormed(value)) checkText(value, /^\d/.test(name) ? "an expected value" : name);
   return value;
 }
 
+type Write<T> = Pick<Call<T>, "method" | "path" | "headers" | "body" | "take" | "newer" | "older">;
+
 /** Every write has an idempotency key, so that a retry never applies it twice. Callers in plain JavaScript may give a number. */
-export function keyed({ idempotencyKey, ...options }: WriteOptions) {
-  const key = idempotencyKey == null ? undefined : checkText(String(idempotencyKey), "idempotencyKey");
-  return { ...callOptionsOf(options), effect: "keyed" as const, canMultiplex: true, key };
+export function keyedCall<T>({ method, path, headers, body, take, newer, older }: Write<T>, options: WriteOptions): Call<T> {
+  const { timeoutMs, signal } = callOptionsOf(options);
+  const key = options.idempotencyKey == null ? undefined : checkText(String(options.idempotencyKey), "idempotencyKey");
+  return { method, path, headers, body, take, newer, older, effect: "keyed", canMultiplex: true, key, timeoutMs, signal };
 }
 
 /** Treats null like undefined, because callers in plain JavaScript may use either. */

@@ -29,6 +29,8 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
    * respond to probes before the servers behind it are up.
    */
   const waitsMs = new Map<string, number>();
+  /** The results of `order`, until a health or a round-trip time changes. */
+  const orders = new Map<Health, readonly string[]>();
   const closing = new AbortController();
   let measuredAtMs = Number.NEGATIVE_INFINITY;
 
@@ -39,6 +41,7 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
       const sent = { method: "GET", url: `${url.replace(/\/+$/, "")}/readyz`, headers: cluster.headers() } as const;
       const { status, headers } = await exchange(ports, { ...sent, timeoutMs: probeMs.timeout, graceMs: 0, signal: closing.signal });
       roundTripMs.set(url, runtime.nowMs() - startMs);
+      orders.clear();
       if (cluster.isOther(headers)) return "unreachable";
       // A gateway that hides /readyz responds with 401 or 404. It is up, and nothing more can be known.
       return status < 500 ? "ready" : "localOnly";
@@ -60,25 +63,32 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
       await runtime.sleep(waitMs * (0.5 + runtime.random()), [closing.signal], "mayEnd");
       if (closing.signal.aborted) return;
       healths.set(url, await probe(url));
+      orders.clear();
     }
   }
   return {
     order(enough = "ready") {
       measure();
-      const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
-      const others = urls.slice(1).filter(isUp);
-      return [...urls.slice(0, 1).filter(isUp), ...others.sort((a, b) => distance(a) - distance(b)), ...urls.filter((url) => !isUp(url))];
+      if (!orders.has(enough)) orders.set(enough, rank(enough));
+      return orders.get(enough) as readonly string[];
     },
     report(url, health) {
       if (health === "ready") waitsMs.delete(url);
       if (health === "ready" || urls.length === 1) return;
       const wasReady = healths.get(url) === "ready";
       healths.set(url, health);
+      orders.clear();
       if (wasReady) void waitUntilReady(url);
     },
     probe,
     close: () => closing.abort(),
   };
+
+  function rank(enough: Health): readonly string[] {
+    const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
+    const others = urls.slice(1).filter(isUp);
+    return [...urls.slice(0, 1).filter(isUp), ...others.sort((a, b) => distance(a) - distance(b)), ...urls.filter((url) => !isUp(url))];
+  }
 
   /** Endpoints that were never measured come last, in the order of the list. */
   function distance(url: string): number {

@@ -48,11 +48,11 @@ export type Agent = {
 export type Ports = { readonly agent: Agent; readonly runtime: Runtime };
 
 /** @throws NoResponse */
-export function exchange({ agent, runtime }: Ports, { timeoutMs, graceMs, signal, ...request }: Sent): Promise<Received> {
+export function exchange({ agent, runtime }: Ports, request: Sent): Promise<Received> {
   const chunks: Uint8Array[] = [];
   let start: Omit<Received, "bytes"> = { status: 0, headers: {} };
   let abort = (_cause: Error): void => undefined;
-  const pending = createPending<Received>(runtime, { timeoutMs, graceMs, signal }, (cause) => abort(cause));
+  const pending = createPending<Received>(runtime, request, (cause) => abort(cause));
   if (pending.isOver()) return pending.response;
   abort = agent.dispatch(request, {
     isWanted: () => !pending.isOver(),
@@ -61,7 +61,7 @@ export function exchange({ agent, runtime }: Ports, { timeoutMs, graceMs, signal
       start = { status, headers };
     },
     onData: (chunk) => void chunks.push(chunk),
-    onEnd: () => pending.resolve({ ...start, bytes: concatenate(chunks) }),
+    onEnd: () => pending.resolve({ status: start.status, headers: start.headers, bytes: concatenate(chunks) }),
     onError: pending.fail,
   });
   return pending.response;

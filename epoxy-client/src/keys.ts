@@ -2,17 +2,19 @@
  * The client's calls that read and write one key. Proxies normalize paths: they decode them, merge slashes and resolve dots. So a key is
  * sent in the path only if normalization cannot change it, and otherwise in the body.
  */
-import { areSame, type Bytes, percentEncode, toBytes, toShortWire, toWire, type WireBytes } from "./bytes.ts";
+import { areSame, type Bytes, checkText, percentEncode, toPooledBytes, toShortWire, toWire, type WireBytes, wireOf } from "./bytes.ts";
 import {
   type CallOptions,
   callNames,
   callOptionsOf,
   type Invoke,
   jsonBody,
-  keyed,
+  jsonHeaders,
+  keyedCall,
   type LeaseOption,
   leaseOf,
   notApplied,
+  proposalOf,
   type WriteOptions,
   writeNames,
 } from "./commands.ts";
@@ -38,15 +40,19 @@ const readNames: Names<ReadOptions> = { ...callNames, read: true, mustExist: tru
 const conditionNames: Names<WriteOptions & Condition> = { ...writeNames, ifAbsent: true, ifExists: true, ifVersion: true };
 const putNames: Names<WriteOptions & Condition & LeaseOption> = { ...conditionNames, lease: true };
 
+const entryOf = jsonWith<Read>("key", "value", "version");
+const entriesOf = jsonWith<{ entries: readonly Read[] }>("entries");
+const writtenOf = jsonWith<WriteResponse>("version", "instance");
+
 /** The path of a key, or null if a proxy could change the key in a path. @throws TypeError */
 function plainPath(key: Bytes | WireBytes): string | null {
-  const path = percentEncode(key, "a key");
-  return /^[A-Za-z0-9_.~-]+$/.test(path) && path !== "." && path !== ".." ? `/v1/kv/${path}` : null;
+  const text = wireOf(key, "a key");
+  return typeof text === "string" && /^[A-Za-z0-9_.~-]+$/.test(text) && !isDotSegment(text) ? `/v1/kv/${text}` : null;
 }
 
 export function createKeys(invoke: Invoke) {
   const readKey = async (key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found> => invoke(reading(key, options));
-  const write = async (call: string, key: Bytes | WireBytes, value: Uint8Array | null, options: WriteOptions & Condition & LeaseOption) => {
+  const write = (call: string, key: Bytes | WireBytes, value: Uint8Array | null, options: WriteOptions & Condition & LeaseOption) => {
     if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined) reportNoCondition(call);
     return invoke(writing(key, value, options));
   };
@@ -58,8 +64,10 @@ export function createKeys(invoke: Invoke) {
      */
     async get(key: Bytes | WireBytes, options: ReadOptions = {}): Promise<KeyResponse | null> {
       checkOptions("get", options, readNames);
-      const { endpoint, value, ...found } = await readKey(key, { ...callOptionsOf(options), read: options.read });
-      if (value !== null) return { ...found, value };
+      const { endpoint, value, ...found } = await invoke(
+        reading(key, { timeoutMs: options.timeoutMs, signal: options.signal, read: options.read }),
+      );
+      if (value !== null) return Object.assign(found, { value });
       if (options.mustExist !== true) return null;
       const { version } = found;
       const error = { code: "notFound", message: "there is no such key", version };
@@ -72,7 +80,7 @@ export function createKeys(invoke: Invoke) {
       options: WriteOptions & Condition & LeaseOption = {},
     ): Promise<WriteResponse> {
       checkOptions("put", options, putNames);
-      return write("put", key, toBytes(value, "a value"), options);
+      return write("put", key, toPooledBytes(value, "a value"), options);
     },
     async delete(key: Bytes | WireBytes, options: WriteOptions & Condition = {}): Promise<WriteResponse> {
       checkOptions("delete", options, conditionNames);
@@ -81,36 +89,55 @@ export function createKeys(invoke: Invoke) {
   };
 }
 
-function reading(key: Bytes | WireBytes, { read, maxAttempts, ...options }: ReadKeyOptions): Call<Found> {
+type ReadRequest = Pick<Call<Found>, "method" | "path" | "headers" | "body" | "take" | "older" | "mayBeAbsent">;
+
+function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
+  const { read, maxAttempts } = options;
   const path = plainPath(key);
   const wire = toWire(key);
-  const common = {
-    ...callOptionsOf(options),
-    ...(maxAttempts === undefined ? {} : { maxAttempts }),
-    effect: "read",
-    needs: read === "local" ? "local" : "shared",
-    canMultiplex: true,
-  } as const;
-  const byPath = (at: string): Call<Found> => ({
-    ...common,
+  const { timeoutMs, signal } = callOptionsOf(options);
+  const needs = read === "local" ? "local" : "shared";
+  const call = ({ method, path, headers, body, take, older, mayBeAbsent = false }: ReadRequest): Call<Found> => {
+    return {
+      method,
+      path,
+      headers,
+      body,
+      take,
+      older,
+      mayBeAbsent,
+      effect: "read",
+      needs,
+      canMultiplex: true,
+      maxAttempts,
+      timeoutMs,
+      signal,
+    };
+  };
+  const byPath = (at: string): ReadRequest => ({
     method: "GET",
     path: `${at}${read === undefined ? "" : `?read=${read}`}`,
     headers: { accept: "application/json" },
     mayBeAbsent: true,
     take: (response) => keyOf(response, wire),
   });
-  if (path !== null) return byPath(path);
-  return {
-    ...common,
-    ...jsonBody({ keys: [wire], read }),
+  if (path !== null) return call(byPath(path));
+  return call({
     method: "POST",
     path: "/v1/reads",
+    headers: jsonHeaders,
+    body: jsonBody({ keys: [wire], read }).body,
     take(response) {
-      const [entry] = jsonWith<{ entries: readonly Read[] }>("entries")(response)?.entries ?? [];
-      return entry === undefined ? undefined : { ...entry, endpoint: response.endpoint };
+      const entry = entriesOf(response)?.entries?.[0];
+      return entry === undefined ? undefined : foundAt(response.endpoint, entry);
     },
-    older: () => (isDotSegment(wire) ? byProposal(wire, common) : byPath(`/v1/kv/${percentEncode(key, "a key")}`)),
-  };
+    older: () => call(isDotSegment(wire) ? byProposal(wire) : byPath(`/v1/kv/${percentEncode(key, "a key")}`)),
+  });
+}
+
+/** @param read just parsed, so nothing else refers to it */
+function foundAt(endpoint: string, read: Read): Found {
+  return Object.assign(read, { endpoint });
 }
 
 /** URL parsers remove these two from a path, even if they are encoded. */
@@ -122,13 +149,12 @@ function isDotSegment(key: WireBytes): boolean {
 function keyOf(response: EndpointResponse, key: WireBytes): Found | undefined {
   const { endpoint } = response;
   if (response.status === 404) return { key, value: null, version: Number(parseFailure(response).details["version"]), endpoint };
-  const found = jsonWith<Read>("key", "value", "version")(response);
-  return found === undefined || !areSame(found.key ?? key, key) ? undefined : { ...found, endpoint };
+  const found = entryOf(response);
+  return found === undefined || !areSame(found.key ?? key, key) ? undefined : foundAt(endpoint, found);
 }
 
-function byProposal(key: WireBytes, common: Pick<Call<Found>, "effect" | "needs" | "timeoutMs" | "signal">): Call<Found> {
+function byProposal(key: WireBytes): ReadRequest {
   return {
-    ...common,
     ...jsonBody({ commands: [{ kind: "get", key }] }),
     method: "POST",
     path: "/v1/proposals",
@@ -141,31 +167,27 @@ function byProposal(key: WireBytes, common: Pick<Call<Found>, "effect" | "needs"
 }
 
 function writing(key: Bytes | WireBytes, value: Uint8Array | null, options: WriteOptions & Condition & LeaseOption): Call<WriteResponse> {
-  const lease = value === null ? {} : leaseOf(options);
+  const lease = value === null ? undefined : leaseOf(options).lease;
   // A server that does not know leases refuses them in a command, but would ignore a header.
-  const path = lease.lease === undefined ? plainPath(key) : null;
+  const path = lease === undefined ? plainPath(key) : null;
   const condition = conditionOf(options);
   const newer = condition === "exists" ? "ifExists" : undefined;
   const byPath = (at: string): Call<WriteResponse> => {
     const headers = headerOf(condition);
-    const common = { path: at, take: jsonWith<WriteResponse>("version", "instance"), ...keyed(options), newer };
-    if (value === null) return { ...common, method: "DELETE", headers };
-    return { ...common, method: "PUT", headers: { ...headers, "content-type": "application/octet-stream" }, body: value };
+    if (value === null) return keyedCall({ method: "DELETE", path: at, headers, take: writtenOf, newer }, options);
+    headers["content-type"] = "application/octet-stream";
+    return keyedCall({ method: "PUT", path: at, headers, body: value, take: writtenOf, newer }, options);
   };
   if (path !== null) return byPath(path);
   const wire = toWire(key);
-  const command = { ...commandOf(wire, value === null ? null : toShortWire(value), condition), ...lease };
-  const byBody: Call<WriteResponse> = {
-    ...keyed(options),
-    ...jsonBody({ commands: [command] }),
-    newer,
-    method: "POST",
-    path: "/v1/proposals",
-    take: writtenBy,
-  };
-  return isDotSegment(wire) || lease.lease !== undefined
-    ? byBody
-    : { ...byBody, older: () => byPath(`/v1/kv/${percentEncode(key, "a key")}`) };
+  const command = commandOf(wire, value === null ? null : toShortWire(value), condition);
+  // Every part is valid already, so this needs none of the checks of `jsonBody`.
+  const body = JSON.stringify({ commands: [lease === undefined ? command : { ...command, lease: checkText(lease, "lease") }] });
+  const older = isDotSegment(wire) || lease !== undefined ? undefined : () => byPath(`/v1/kv/${percentEncode(key, "a key")}`);
+  return keyedCall<WriteResponse>(
+    { method: "POST", path: "/v1/proposals", headers: jsonHeaders, body, take: writtenBy, newer, older },
+    options,
+  );
 }
 
 /** The version that the key must have. undefined: write in any case. null: the key must be absent. */
@@ -175,7 +197,7 @@ type Wanted = number | null | "exists" | undefined;
 function conditionOf({ ifAbsent, ifExists, ifVersion }: Condition): Wanted {
   const isVersion = ifVersion != null || (ifVersion === null && ifExists === true);
   const given = { ifAbsent: ifAbsent === true, ifExists: ifExists === true, ifVersion: isVersion };
-  const names = Object.entries(given).flatMap(([name, isGiven]) => (isGiven ? [name] : []));
+  const names = (["ifAbsent", "ifExists", "ifVersion"] as const).filter((name) => given[name]);
   if (names.length > 1) {
     const message = `${names.join(" and ")} cannot be given together: leave one of them out`;
     throw new NothingHappened({ code: "badRequest", message, status: null, endpoint: "", details: {} });
@@ -202,8 +224,8 @@ function commandOf(key: WireBytes, value: WireBytes | null, wanted: Wanted): Com
 }
 
 function writtenBy(response: EndpointResponse): WriteResponse | NothingHappened | undefined {
-  const parsed = jsonWith<ProposalResponse>("instance", "results")(response);
-  const [result] = parsed?.results ?? [];
+  const parsed = proposalOf(response);
+  const result = parsed?.results?.[0];
   if (parsed === undefined || result === undefined) return undefined;
   if (result.ok) return { version: result.version ?? 0, instance: parsed.instance };
   if (result.error === "leaseNotFound") return notApplied(result, response.endpoint);

@@ -1,7 +1,7 @@
 /** Leases that renew themselves. spec/LEASES.md step 7 says how long a holder may consider one valid. */
 
 import { kindOf, percentEncode } from "./bytes.ts";
-import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyed } from "./commands.ts";
+import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { jsonWith } from "./outcome.ts";
@@ -81,12 +81,10 @@ type Needs = {
 };
 
 export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
-  const grant = (ttlMs: number, options: CallOptions) =>
-    invoke<Granted>({
-      ...keyed(options),
-      ...jsonBody({ ttlMs }),
-      ...{ method: "POST", path: "/v1/leases", canMultiplex: false, take: jsonWith<Granted>("id") },
-    });
+  const grant = (ttlMs: number, options: CallOptions) => {
+    const call = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<Granted>("id") }, options);
+    return invoke({ ...call, canMultiplex: false });
+  };
   /** false: the lease has expired or was revoked. */
   const renew = async (id: string, options: CallOptions): Promise<boolean> => {
     const take = jsonWith<{ ttlMs: number }>("ttlMs");

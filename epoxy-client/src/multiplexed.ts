@@ -27,6 +27,8 @@ type Ended = (hadResponses: boolean) => void;
 /** A proxy may send these after forwarding the requests, or a server for all of them. After any other 4xx, nothing was done. */
 const toAll = new Set([408, 421, 429, 499]);
 const noBytes = new Uint8Array(0);
+const NEWLINE = 0x0a;
+const decoder = new TextDecoder();
 
 /** @returns a function to call when one of the requests is aborted: it closes the connection if no other awaits a response */
 export function sendMultiplexed(agent: Agent, base: string, members: readonly Multiplexed[], ended: Ended): (cause: Error) => void {
@@ -36,7 +38,7 @@ export function sendMultiplexed(agent: Agent, base: string, members: readonly Mu
   const endAll = (hadResponses: boolean, end: (pending: Multiplexed["pending"]) => void) => {
     if (isReplaced) return;
     ended(hadResponses);
-    for (const { pending } of members) end(pending);
+    for (const { pending } of waiting()) end(pending);
   };
   /** A call that ended while the connection was opening has reported NothingHappened. A body that contains it must never be sent. */
   const isWanted = (): boolean => {
@@ -61,7 +63,7 @@ export function sendMultiplexed(agent: Agent, base: string, members: readonly Mu
   const request: Request = {
     method: "POST",
     url: `${base}/v1/joined`,
-    headers: { ...members[0]?.outgoing.common, "content-type": "application/json" },
+    headers: { "content-type": "application/json", ...members[0]?.outgoing.common },
     body: `{"requests":[${members.map(({ text }) => text).join(",")}]}`,
   };
   const abort = agent.dispatch(request, {
@@ -99,16 +101,15 @@ export function textOf({ method, path, headers, body }: EndpointRequest): string
 
 /** Dispatches each response line to its request. */
 function createReader(members: readonly Multiplexed[]) {
-  const decoder = new TextDecoder();
-  let rest = "";
+  /** The pieces of a line that has not ended yet. */
+  let pieces: Uint8Array[] = [];
   return (chunk: Uint8Array, headers: Received["headers"]): void => {
-    const text = decoder.decode(chunk, { stream: true });
-    rest += text;
-    // A long line comes in many pieces, and is searched only once.
-    if (!text.includes("\n")) return;
-    const lines = rest.split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) {
+    const end = chunk.lastIndexOf(NEWLINE);
+    if (end === -1) return void pieces.push(chunk);
+    // Whole lines are decoded at once, since a streaming decoder is slow to create.
+    const whole = pieces.length === 0 ? chunk.subarray(0, end) : concatenate([...pieces, chunk.subarray(0, end)]);
+    pieces = end + 1 < chunk.length ? [chunk.subarray(end + 1)] : [];
+    for (const line of decoder.decode(whole).split("\n")) {
       const { request, status, retryAfter, body, alone } = JSON.parse(line) as Line;
       const all = retryAfter === undefined ? headers : { ...headers, "retry-after": String(retryAfter) };
       members[request]?.pending.resolve(alone === true ? null : { status, headers: all, bytes: noBytes, json: body });

@@ -43,10 +43,10 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
 
   async function sendAlone(outgoing: EndpointRequest): Promise<Received> {
     const { method, path, common, headers, body, timeoutMs, graceMs, signal } = outgoing;
-    const request = { method, url: `${base}${path}`, headers: { ...common, ...headers }, body };
+    const request = { method, url: `${base}${path}`, headers: Object.assign({}, common, headers), body, timeoutMs, graceMs, signal };
     inFlight++;
     try {
-      const response = await exchange(ports, { ...request, timeoutMs, graceMs, signal });
+      const response = await exchange(ports, request);
       groupMax = Number(response.headers[multiplexHeader]) || 0;
       recordSize(outgoing, response);
       return response;

@@ -11,8 +11,8 @@ export type EndpointResponse = Received & { readonly endpoint: string };
 export type Call<T> = {
   readonly method: Request["method"];
   readonly path: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string | Uint8Array;
+  readonly headers?: Readonly<Record<string, string>> | undefined;
+  readonly body?: string | Uint8Array | undefined;
   /**
    * `read`: the request changes nothing, so every failure is a NothingHappened. `keyed`: it has an idempotency key, so it may be sent
    * again even if its outcome is unknown. `idempotent`: it is safe to retry without a key, but it changes state, so a missing response
@@ -36,7 +36,7 @@ export type Call<T> = {
   /** May share an HTTP request with others: see multiplexer.ts. */
   readonly canMultiplex?: boolean;
   /** The same request by another path, for servers and gateways that do not know this path. */
-  readonly older?: () => Call<T>;
+  readonly older?: (() => Call<T>) | undefined;
   /** The option of this call that older servers refuse. Then the error says so. */
   readonly newer?: string | undefined;
 };

@@ -39,13 +39,13 @@ export type Pending<T> = {
 
 /** @param abort called on timeout, or when the signal is aborted */
 export function createPending<T>(runtime: Runtime, { timeoutMs, graceMs, signal }: Limits, abort: (cause: Error) => void): Pending<T> {
-  const beganMs = runtime.nowMs();
   let isSent = false;
   let isOver = false;
   let resolve: (response: T) => void = () => undefined;
   let reject: (error: NoResponse) => void = () => undefined;
-  const response = new Promise<T>((...settlers) => {
-    [resolve, reject] = settlers;
+  const response = new Promise<T>((onResponse, onError) => {
+    resolve = onResponse;
+    reject = onError;
   });
   const end = (): boolean => {
     if (isOver) return false;
@@ -63,17 +63,17 @@ export function createPending<T>(runtime: Runtime, { timeoutMs, graceMs, signal 
   };
   const late = () => stop("late", new Error(`no response in ${Math.round(timeoutMs)} ms`));
   const aborted = () => stop("aborted", new Error("the signal of this call was aborted", { cause: signal?.reason }));
-  let cancelTimer = runtime.after(timeoutMs, late);
+  let cancelTimer = runtime.after(timeoutMs, () => {
+    if (isSent && graceMs > 0) cancelTimer = runtime.after(graceMs, late);
+    else late();
+  });
   const offAbort = signal === undefined ? () => undefined : onAbort(signal, aborted);
   if (signal?.aborted === true) aborted();
   return {
     response,
     isOver: () => isOver,
     begin() {
-      if (isSent || isOver) return;
       isSent = true;
-      cancelTimer();
-      cancelTimer = runtime.after(timeoutMs - (runtime.nowMs() - beganMs) + graceMs, late);
     },
     resolve: (given) => void (end() && resolve(given)),
     fail,

@@ -33,7 +33,6 @@ export function createRetryOrder(runtime: Runtime, { order, timeoutMs, isOnce, s
 
   async function nextRound(): Promise<string[]> {
     const urls = order();
-    if (rounds++ === 0) return [...urls];
     const leftMs = lastRoundMs - runtime.nowMs();
     if (leftMs <= 0) return [];
     const isDue = (url: string) => (sparedUntilMs.get(url) ?? 0) <= runtime.nowMs();
@@ -46,7 +45,7 @@ export function createRetryOrder(runtime: Runtime, { order, timeoutMs, isOnce, s
   }
   return {
     async next() {
-      if (round.length === 0) round = await nextRound();
+      if (round.length === 0) round = rounds++ === 0 ? [...order()] : await nextRound();
       const url = round.shift();
       const leftMs = deadlineMs - runtime.nowMs();
       if (url === undefined || leftMs <= 0 || signal?.aborted === true) return null;

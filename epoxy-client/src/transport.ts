@@ -57,7 +57,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   for (let attempts = 0; attempts < maxAttempts; ) {
     const target = await retryOrder.next();
     if (target === null) break;
-    const outcome = await attemptUnlessBusy(transport, what, { ...target, key });
+    const outcome = await attemptUnlessBusy(transport, what, { url: target.url, timeoutMs: target.timeoutMs, key });
     // A request that was not sent does not count as an attempt. It can be sent once the endpoint has responded to others.
     if (outcome === null) {
       if (!reasons.has(target.url)) reasons.set(target.url, tooBusy(target.url));
@@ -132,13 +132,16 @@ async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target:
   return outcome;
 }
 
-async function attempt<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
-  const { older } = what;
+function attempt<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
+  return what.older === undefined ? send(transport, what, target) : sendWithFallback(transport, what, what.older, target);
+}
+
+/** Sends the older form of the request if the endpoint does not know the path. */
+async function sendWithFallback<T>(transport: Transport, what: Call<T>, older: () => Call<T>, target: Attempt): Promise<Outcome<T>> {
   const { unknownPaths, runtime } = transport;
-  if (older === undefined) return send(transport, what, target);
   const place = `${target.url} ${what.path}`;
   const startMs = runtime.nowMs();
-  if (startMs < (unknownPaths.get(place) ?? 0)) return send(transport, older(), target);
+  if (unknownPaths.size > 0 && startMs < (unknownPaths.get(place) ?? 0)) return send(transport, older(), target);
   const outcome = await send(transport, what, target);
   if (!isPathUnknown(outcome)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
@@ -149,13 +152,15 @@ async function attempt<T>(transport: Transport, what: Call<T>, target: Attempt):
 
 async function send<T>(transport: Transport, what: Call<T>, { url, timeoutMs, key }: Attempt): Promise<Outcome<T>> {
   const { cluster, multiplexers, requestKeys, token } = transport;
-  const common = token === null ? cluster.headers() : { ...cluster.headers(), authorization: `Bearer ${token}` };
-  const idempotency = key === null ? {} : { "idempotency-key": key };
-  const headers = { "epoxy-timeout-ms": String(Math.min(60_000, timeoutMs)), ...idempotency, ...what.headers };
+  const common = token === null ? cluster.headers() : { authorization: `Bearer ${token}`, ...cluster.headers() };
+  const headers: Record<string, string> = { "epoxy-timeout-ms": String(Math.min(60_000, timeoutMs)) };
+  if (key !== null) headers["idempotency-key"] = key;
+  Object.assign(headers, what.headers);
   const { method, path, body, signal, canMultiplex = false } = what;
   try {
     const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, canMultiplex };
-    const response = { ...(await (multiplexers.get(url) as Multiplexer).send(request)), endpoint: url };
+    const received = await (multiplexers.get(url) as Multiplexer).send(request);
+    const response = { endpoint: url, status: received.status, headers: received.headers, bytes: received.bytes, json: received.json };
     cluster.served(response);
     requestKeys.syncTime(response.headers);
     return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);

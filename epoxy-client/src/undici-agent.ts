@@ -47,7 +47,8 @@ export function createAgent(tls: TlsOptions = {}): Agent {
         onResponseError: (_controller, error) => progress.onError(whyByCode[(error as { code?: string }).code ?? ""] ?? "lost", error),
       };
       try {
-        undici.dispatch({ ...placeOf(url), method, headers, body: body ?? null }, handler);
+        const { origin, path } = placeOf(url);
+        undici.dispatch({ origin, path, method, headers, body: body ?? null }, handler);
       } catch (error) {
         progress.onError("unusable", error as Error);
       }
@@ -68,5 +69,7 @@ function placeOf(text: string): { readonly origin: string; readonly path: string
 }
 
 function inText(headers: Readonly<Record<string, string | string[] | undefined>>): Received["headers"] {
-  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, String(value)]));
+  const texts: Record<string, string> = {};
+  for (const name in headers) texts[name] = String(headers[name]);
+  return texts;
 }
