@@ -49,9 +49,10 @@ export function keyOfUrl(originalUrl: string): Key {
   return checkKey(percentDecode(url.slice(KV.length, query === -1 ? undefined : query), "the key"), "the key");
 }
 
-/** A value may have any content type, but Fastify would refuse a malformed one. */
+/** A value may have any content type, or none. Fastify would refuse a malformed one, and caches its parser only for a body that has one. */
 export const ignoreTypeOfValue: Guard = ({ headers }, _reply, { url }) => {
-  if (url === ONE_KEY_ROUTE && headers["content-type"] !== undefined) headers["content-type"] = "application/octet-stream";
+  const mayHaveBody = headers["content-type"] !== undefined || headers["content-length"] !== undefined;
+  if (url === ONE_KEY_ROUTE && mayHaveBody) headers["content-type"] = "application/octet-stream";
 };
 
 export async function addKvRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): Promise<void> {
