@@ -28,7 +28,7 @@ const order: Record<string, readonly string[]> = {
 };
 /** The only importers of a package. */
 const owners: { readonly name: RegExp; readonly allowed: RegExp }[] = [
-  { name: /^ioredis$/, allowed: /^(proposals\/store\/redis|cli\/dev|test\/)/ },
+  { name: /^ioredis$/, allowed: /^(proposals\/store\/redis|cli\/dev|bench\/|test\/)/ },
   { name: /^pg$/, allowed: /^(proposals\/store\/postgres\/connection\.ts|test\/)/ },
   { name: /^undici$/, allowed: /^(server|epoxy-client|bench|test|cli)\// },
   { name: /^@bare-ts\/lib$/, allowed: /^(protocol\/wire|test)\// },
@@ -84,7 +84,7 @@ test("a package is imported only where it belongs", () => {
 test("the default limits and formats are imported only where dependencies are wired, so that no override is ignored", () => {
   const allowed = [
     /^protocol\/(limits|format)\.ts$/,
-    /^(server\/components|sim\/limits|sim\/world|bench\/memory)\.ts$/,
+    /^(server\/components|sim\/limits|sim\/world|bench\/memory|bench\/instructions\/counted\/datacenter)\.ts$/,
     // Defaults of a store that is opened without a replica, as by `epoxy restore`.
     /^proposals\/store\/(memory|redis\/store|postgres\/store)\.ts$/,
     // The OpenAPI document states the range of a lease's TTL. The replica enforces it.
