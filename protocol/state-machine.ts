@@ -8,7 +8,7 @@ import { addToCounter, formatCounter, isPastLimit, parseCounter } from "./counte
 import { lookUpIdempotency } from "./idempotency.ts";
 import { applyToLease, getLease } from "./leases.ts";
 import type { Limits } from "./limits.ts";
-import { type Overlay, overlay } from "./overlay.ts";
+import type { Overlay } from "./overlay.ts";
 import { outcomeBytes, TOO_LARGE } from "./results.ts";
 import { aboveOf } from "./tombstones.ts";
 import type {
@@ -36,12 +36,6 @@ type Txn = Extract<Command, { kind: "txn" }>;
 /** `above` is the version floor and purge day that the instance's owner attached. Null in an epoch that does not purge tombstones. */
 type State = Overlay & { readonly above: Above | null };
 
-/** A nested overlay, whose writes can be discarded. */
-function within(state: State): State {
-  const { get, put, writes } = overlay(state);
-  return { get, put, writes, above: state.above };
-}
-
 /**
  * Executes the entries of an instance, in order. An entry whose results do not fit beside those of the entries before it is not executed,
  * and its owner proposes it again.
@@ -51,8 +45,8 @@ export function applyEntries(state: Overlay, instance: InstanceId, entries: read
   /** Every replica stores the results in idempotency records, and a learner gets those of one instance in one message. */
   let leftForRecords = limits.resultsBytesMax;
   const bucket = bucketOf(entries);
-  const { get, put, writes } = state;
-  const named: State = { get, put, writes, above: aboveOf(entries) };
+  const { get, put, writes, rollBackTo } = state;
+  const named: State = { get, put, writes, rollBackTo, above: aboveOf(entries) };
   return entries.map((entry, index) => {
     const isIdempotent = entry.idempotency !== null;
     const budget = isIdempotent ? Math.min(left, leftForRecords) : left;
@@ -97,13 +91,12 @@ function run(
   budget: number,
   limits: Limits,
 ): { readonly outcome: EntryOutcome; readonly fits: boolean } {
-  const inside = within(state);
-  const outcome: EntryOutcome = { kind: "results", results: commands.map((command) => applyCommand(inside, command)) };
+  const savepoint = state.writes.length;
+  const outcome: EntryOutcome = { kind: "results", results: commands.map((command) => applyCommand(state, command)) };
   const bytes = outcomeBytes(outcome);
-  if (bytes > limits.resultsBytesMax) return { outcome: TOO_LARGE, fits: true };
-  if (bytes > budget) return { outcome: TOO_LARGE, fits: false };
-  for (const change of inside.writes) state.put(change);
-  return { outcome, fits: true };
+  if (bytes <= limits.resultsBytesMax && bytes <= budget) return { outcome, fits: true };
+  state.rollBackTo(savepoint);
+  return { outcome: TOO_LARGE, fits: bytes > limits.resultsBytesMax };
 }
 
 function applyCommand(state: State, command: Command): CommandResult {
@@ -185,14 +178,16 @@ function applyTxn(state: State, { checks, commands }: Txn): CommandResult {
     const { value, version } = state.get("value", check.key) ?? emptyKeyState;
     if (!meets({ value, version }, check.expect)) return { kind: "checkFailed", failed, current: value, version };
   }
-  const inside = within(state);
+  const savepoint = state.writes.length;
   const results: SimpleResult[] = [];
   for (const command of commands) {
-    const result = applySimple(inside, command);
-    if (FAILURES.has(result.kind)) return result;
+    const result = applySimple(state, command);
+    if (FAILURES.has(result.kind)) {
+      state.rollBackTo(savepoint);
+      return result;
+    }
     results.push(result);
   }
-  for (const change of inside.writes) state.put(change);
   return { kind: "txn", results };
 }
 
