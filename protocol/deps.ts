@@ -4,7 +4,8 @@ import type { Deps, Frontier, InstanceId } from "./types.ts";
 export const NO_DEPS: Deps = { floor: [], explicit: [] };
 
 /** The normal form of a floor and any ids: sorted, each id once, none at or below the floor. */
-export function makeDeps(floor: Frontier, ids: Iterable<InstanceId>): Deps {
+export function makeDeps(floor: Frontier, ids: readonly InstanceId[]): Deps {
+  if (ids.length === 0) return { floor, explicit: ids };
   const above = [...new Set(ids)].filter((id) => !covers(floor, id)).sort((a, b) => a - b);
   return { floor, explicit: above };
 }

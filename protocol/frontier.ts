@@ -3,7 +3,7 @@ import type { Frontier, InstanceId, ReplicaId, Slot } from "./types.ts";
 
 /** The slot of `replica`'s column; 0 if the frontier does not have that column. */
 export function frontierSlot(frontier: Frontier, replica: ReplicaId): number {
-  for (const [column, slot] of frontier) if (column === replica) return slot;
+  for (const column of frontier) if (column[0] === replica) return column[1];
   return 0;
 }
 
@@ -28,6 +28,9 @@ export function minFrontier(frontiers: readonly Frontier[]): Frontier {
 
 /** Covers what any of these frontiers covers. */
 export function maxFrontier(frontiers: readonly Frontier[]): Frontier {
+  // Usually one of them covers all others.
+  const highest = frontiers.findLast((high) => frontiers.every((low) => low === high || frontierWithin(low, high)));
+  if (highest !== undefined && isNormal(highest)) return highest;
   const slots = new Map<number, number>();
   for (const frontier of frontiers) {
     for (const [replica, slot] of frontier) slots.set(replica, Math.max(slot, slots.get(replica) ?? 0));
@@ -37,10 +40,13 @@ export function maxFrontier(frontiers: readonly Frontier[]): Frontier {
 
 /** The normal form: columns ascend, and columns with slot 0 are left out. */
 export function frontierOf(slots: Iterable<readonly [number, number]>): Frontier {
-  return [...slots]
-    .filter(([, slot]) => slot > 0)
-    .sort((a, b) => a[0] - b[0])
-    .map(([replica, slot]) => [replica as ReplicaId, slot as Slot] as const);
+  const columns: [ReplicaId, Slot][] = [];
+  for (const [replica, slot] of slots) if (slot > 0) columns.push([replica as ReplicaId, slot as Slot]);
+  return isNormal(columns) ? columns : columns.sort((a, b) => a[0] - b[0]);
+}
+
+function isNormal(frontier: Frontier): boolean {
+  return frontier.every((column, i) => column[1] > 0 && (i === 0 || column[0] > (frontier[i - 1]?.[0] as ReplicaId)));
 }
 
 /** The highest instance of each column that the frontier covers. */

@@ -26,12 +26,20 @@ export function ownerOf(id: InstanceId): ReplicaId {
 }
 
 export function slotOf(id: InstanceId): Slot {
-  return (id % COLUMN) as Slot;
+  // `%` on a number of this size is a call into the C library.
+  return (id - ownerOf(id) * COLUMN) as Slot;
 }
+
+/** A step looks up one instance many times, and a new string would be hashed again each time. */
+const lastNamed = { id: -1, name: "" };
 
 /** `R.SLOT`, as people and URLs write it. */
 export function instanceName(id: InstanceId): string {
-  return `${ownerOf(id)}.${slotOf(id)}`;
+  if (lastNamed.id !== id) {
+    lastNamed.id = id;
+    lastNamed.name = `${ownerOf(id)}.${slotOf(id)}`;
+  }
+  return lastNamed.name;
 }
 
 /** The inverse of `instanceName`. null: the text names no instance. */

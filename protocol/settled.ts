@@ -8,7 +8,7 @@ export const NOTHING_SETTLED: Settled = { frontier: [], listed: [] };
 
 /** The normal form of a frontier and any ids: ids ascend, each one once, none at or below the frontier. */
 export function makeSettled(frontier: Frontier, ids: Iterable<InstanceId>): Settled {
-  const { floor, explicit } = makeDeps(frontier, ids);
+  const { floor, explicit } = makeDeps(frontier, [...ids]);
   return { frontier: floor, listed: explicit };
 }
 
