@@ -59,7 +59,9 @@ export function bucketOf(entries: readonly Entry[]): number {
 
 /** The hours of the entries' idempotency timestamps. An instance touches its bucket in each of these hours. */
 export function hoursOf(entries: readonly Entry[]): ReadonlySet<number> {
-  return new Set(entries.flatMap(({ idempotency }) => (idempotency === null ? [] : timestampHour(idempotency.stampMs))));
+  const hours = new Set<number>();
+  for (const { idempotency } of entries) if (idempotency !== null) hours.add(timestampHour(idempotency.stampMs));
+  return hours;
 }
 
 /** The footprints of payloads in use. A payload never changes, and every step from its submit to its pruning needs them. */

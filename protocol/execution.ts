@@ -6,7 +6,7 @@
 import { assert } from "./assert.ts";
 import { chainOf, linkOf, progressOf } from "./chain.ts";
 import { includesId, NO_DEPS } from "./deps.ts";
-import { covers, frontierSlot, maxFrontier } from "./frontier.ts";
+import { covers, frontierSlot, frontierWithin, maxFrontier } from "./frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "./ids.ts";
 import { getInstance, putInstance } from "./instance.ts";
 import type { Limits } from "./limits.ts";
@@ -67,7 +67,7 @@ type Graph = {
   readonly links: readonly ChainLink[];
   readonly nodes: Map<InstanceId, Node>;
   /** For each column, the slot up to which everything is executed. Floors are walked above it only. */
-  readonly passed: ReadonlyMap<ReplicaId, number>;
+  readonly passed: Frontier;
   /** For each `EPOCH.COLUMN`, the slot up to which floors of that epoch's instances were walked. */
   readonly entered: Map<string, number>;
 };
@@ -94,26 +94,22 @@ export function planExecution(view: View, root: InstanceId, options: PlanOptions
   const progress = progressOf(view);
   const epoch = view.get("replica", "")?.epoch ?? 0;
   const links = chainOf(view);
-  const graph: Graph = {
-    view,
-    options,
-    progress,
-    epoch,
-    links,
-    nodes: new Map(),
-    passed: new Map(maxFrontier([progress.executed, progress.globalFloor, options.executedFrontier ?? []])),
-    entered: new Map(),
-  };
-  if (isExecuted(graph, root)) return { kind: "done" };
+  if (isExecuted({ view, options, progress }, root)) return { kind: "done" };
+  const passed = maxFrontier([progress.globalFloor, progress.executed, options.executedFrontier ?? []]);
+  // Most instances conflict with none, and their floor is executed. They need no search.
+  const record = committed({ view }, root);
+  const isFree = record !== null && record.deps.explicit.length === 0 && frontierWithin(record.deps.floor, passed);
+  if (isFree && record.epoch <= epoch) return { kind: "ready", components: [[root]] };
+  const graph: Graph = { view, options, progress, epoch, links, nodes: new Map(), passed, entered: new Map() };
   return walk(graph, root);
 }
 
-function isExecuted({ view, options, progress }: Graph, id: InstanceId): boolean {
+function isExecuted({ view, options, progress }: Pick<Graph, "view" | "options" | "progress">, id: InstanceId): boolean {
   if (covers(progress.executed, id) || covers(progress.globalFloor, id) || options.executedHint(id)) return true;
   return getInstance(view, id)?.executed ?? false;
 }
 
-function committed({ view }: Graph, id: InstanceId): InstanceRecord | null {
+function committed({ view }: Pick<Graph, "view">, id: InstanceId): InstanceRecord | null {
   const record = getInstance(view, id);
   return record?.phase === "committed" ? record : null;
 }
@@ -232,7 +228,7 @@ function countsFor(graph: Graph, id: InstanceId, epoch: Epoch): Node["counts"] {
 
 function* floorsOf(graph: Graph, epoch: Epoch, floor: Frontier, counts: Node["counts"]): Generator<InstanceId, void, undefined> {
   for (const [replica, top] of floor) {
-    if (top > (graph.passed.get(replica) ?? 0)) yield* floorColumn(graph, { epoch, replica, top, counts });
+    if (top > frontierSlot(graph.passed, replica)) yield* floorColumn(graph, { epoch, replica, top, counts });
   }
 }
 
@@ -251,7 +247,7 @@ type FloorColumn = {
 function* floorColumn(graph: Graph, { epoch, replica, top, counts }: FloorColumn): Generator<InstanceId, void, undefined> {
   const { passed, entered } = graph;
   const column = `${epoch}.${replica}`;
-  const from = passed.get(replica) ?? 0;
+  const from = frontierSlot(passed, replica);
   const closed = linkOf(graph.links, epoch + 1)?.settled ?? null;
   for (;;) {
     const slot = nextSlot(closed, replica, Math.max(from, entered.get(column) ?? 0));
@@ -288,7 +284,7 @@ export function executeComponents(view: View, components: readonly (readonly Ins
   const self = view.get("replica", "")?.self ?? null;
   const executed: ExecutedInstance[] = [];
   const changes: Change[] = [];
-  for (const id of components.flat()) {
+  const execute = (id: InstanceId): void => {
     const record = getInstance(state, id);
     assert(record !== null && record.phase === "committed", `${instanceName(id)} is executed before it is committed`);
     assert(!record.executed, `${instanceName(id)} is executed twice`);
@@ -298,6 +294,7 @@ export function executeComponents(view: View, components: readonly (readonly Ins
     const own = ownerOf(id) === self;
     state.put(putInstance({ ...record, executed: true, outcomes: own ? outcomes : record.outcomes }));
     executed.push({ id, outcomes });
-  }
+  };
+  for (const component of components) for (const id of component) execute(id);
   return { reply: { executed }, writes: state.writes, changes };
 }

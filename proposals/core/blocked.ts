@@ -65,10 +65,11 @@ export function createBlocked(): Blocked {
     },
     unblock,
     release(blocker) {
-      const waiting = [...(on.get(blocker) ?? [])];
+      const waiting = on.get(blocker);
+      if (waiting === undefined) return [];
       on.delete(blocker);
       for (const root of waiting) by.delete(root);
-      return waiting;
+      return [...waiting];
     },
     releaseAll() {
       on.clear();

@@ -141,7 +141,8 @@ function firstComponents(tx: Transaction, all: readonly (readonly InstanceId[])[
   for (const component of all) {
     components.push(component);
     instances += component.length;
-    const refs = component.flatMap((id) => touchedByExecuting(getInstance(tx, id)?.value ?? null));
+    const refs: RecordRef[] = [];
+    for (const id of component) touchedByExecuting(getInstance(tx, id)?.value ?? null, refs);
     for (const ref of refs) touched.push(ref);
     share += shareOf(refs, limits);
     if (instances >= limits.executeBatchMax || share >= 1) break;
@@ -158,9 +159,11 @@ export type Attempted = readonly [InstanceId, Executed];
  */
 export async function afterCommit(ctx: Context, results: readonly (readonly [InstanceId, Executed | null])[]): Promise<void> {
   const attempted = results.filter((result): result is Attempted => result[1] !== null);
-  const next = [...conclude(ctx, attempted), ...results.flatMap(([id]) => ctx.blocked.release(id))];
-  if (attempted.length === results.length) await execute(ctx, next);
-  else await ctx.queueExecution([...results.flatMap(([id, result]) => (result === null ? id : [])), ...next]);
+  const next = conclude(ctx, attempted);
+  for (const [id] of results) for (const waited of ctx.blocked.release(id)) next.push(waited);
+  if (attempted.length < results.length)
+    await ctx.queueExecution([...results.flatMap(([id, result]) => (result === null ? id : [])), ...next]);
+  else if (next.length > 0) await execute(ctx, next);
 }
 
 /** Applies the results to in-memory state and wakes the waiting clients. @returns the instances that are now unblocked */

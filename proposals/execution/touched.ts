@@ -11,13 +11,12 @@ import type { RecordRef } from "../ports.ts";
 export function touchedBy(id: InstanceId, value: Value): RecordRef[] {
   const refs: RecordRef[] = [{ kind: "instance", id: instanceName(id) }];
   if (value !== "nop") for (const footprint of footprints(value).keys()) refs.push({ kind: "index", id: footprint });
-  return [...refs, ...touchedByExecuting(value)];
+  return touchedByExecuting(value, refs);
 }
 
-/** The records that the execution of this value reads and changes. */
-export function touchedByExecuting(value: Value | null): RecordRef[] {
-  if (value === null || value === "nop") return [];
-  const refs: RecordRef[] = [];
+/** Appends the records that the execution of this value reads and changes to `refs`. */
+export function touchedByExecuting(value: Value | null, refs: RecordRef[] = []): RecordRef[] {
+  if (value === null || value === "nop") return refs;
   for (const { commands, idempotency } of value.entries) {
     for (const command of commands) {
       if (command.kind === "closeBucket") refs.push({ kind: "bucket", id: bucketName(command.hour, command.bucket) });
@@ -37,6 +36,6 @@ export function touchedByExecuting(value: Value | null): RecordRef[] {
 
 /** The fraction of a transaction's limits that these records use. At 1 or more, the transaction is full. */
 export function shareOf(refs: readonly RecordRef[], limits: Limits): number {
-  const values = refs.filter(({ kind }) => kind === "value").length;
+  const values = refs.reduce((count, { kind }) => count + Number(kind === "value"), 0);
   return Math.max(refs.length / limits.transactionRecordsMax, values / limits.transactionValuesMax);
 }
