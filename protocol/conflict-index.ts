@@ -47,9 +47,16 @@ export function register(
   const { id, payload, known, progress } = input;
   const found = new Set<InstanceId>();
   const writes: Write[] = [];
+  // Most footprints have no index. Records are immutable, so all of these share one.
+  const firstRecords: Partial<Record<Access, IndexRecord>> = {};
   for (const [footprint, access] of footprints(payload)) {
-    let before: Access | null = null;
     const pages = pagesAbove(view, footprint, known);
+    if (pages.length === 0) {
+      firstRecords[access] ??= { entries: [{ id, access }] };
+      writes.push({ kind: "index", id: footprint, record: firstRecords[access] });
+      continue;
+    }
+    let before: Access | null = null;
     for (const { entries } of pages) {
       for (const entry of entries) {
         if (entry.id === id) before = entry.access;
@@ -57,7 +64,8 @@ export function register(
       }
     }
     const merged = before === null ? access : strongest(before, access);
-    if (before !== merged) writes.push(...withEntry(view, { footprint, index: pages[0], added: { id, access: merged }, progress }, limits));
+    if (before !== merged)
+      writes.push(...withEntry(view, { footprint, index: pages[0] as IndexRecord, added: { id, access: merged }, progress }, limits));
   }
   return { conflicts: [...found], writes };
 }
@@ -79,13 +87,13 @@ export function pagesAbove(view: View, footprint: Footprint, known: Frontier | n
 
 type Adding = {
   readonly footprint: Footprint;
-  readonly index: IndexRecord | undefined;
+  readonly index: IndexRecord;
   readonly added: IndexEntry;
   readonly progress: Progress;
 };
 
 function withEntry(view: View, { footprint, index, added, progress }: Adding, limits: Limits): Write[] {
-  const { entries = [], older } = index ?? {};
+  const { entries, older } = index;
   const others = entries.filter((entry) => entry.id !== added.id && !covers(progress.globalFloor, entry.id));
   // The usual case needs no sorting.
   const kept = others.length === 0 ? [added] : [...others, added].sort((a, b) => a.id - b.id);
@@ -139,12 +147,15 @@ function withPage(view: View, footprint: Footprint, { late, early, older }: Spli
 /** Whether the global floor has passed all entries of a footprint, so that its index can be dropped. */
 export function isIdle(index: IndexRecord | null, globalFloor: Frontier): boolean {
   if (index === null) return false;
-  return index.entries.every(({ id }) => covers(globalFloor, id)) && frontierWithin(index.older?.upTo ?? [], globalFloor);
+  return (
+    index.entries.every(({ id }) => covers(globalFloor, id)) && (index.older === undefined || frontierWithin(index.older.upTo, globalFloor))
+  );
 }
 
 /** Drops an idle index. One call drops a limited number of pages, and the last call drops the index itself. */
 export function dropIndex(index: IndexRecord, footprint: Footprint, limits: Limits): Write[] {
-  const { first, last, upTo } = index.older ?? { first: 1, last: 0, upTo: [] };
+  if (index.older === undefined) return [{ kind: "index", id: footprint, record: null }];
+  const { first, last, upTo } = index.older;
   const next = Math.min(last + 1, first + limits.indexPagesDropped);
   const pages = Array.from(
     { length: next - first },

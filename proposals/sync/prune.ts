@@ -110,7 +110,8 @@ async function dropIdle(ctx: Context, names: readonly Footprint[]): Promise<void
         const index = tx.get("index", id);
         if (index === null || !isIdle(index, globalFloor)) return false;
         applyWrites(tx, dropIndex(index, id, ctx.limits));
-        return tx.get("index", id) !== null;
+        // An index with many pages takes several transactions.
+        return index.older !== undefined && tx.get("index", id) !== null;
       });
     });
   }
