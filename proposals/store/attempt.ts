@@ -135,18 +135,12 @@ function conclude({ reads, writes, appends }: Scratch, { tag, claims, codec }: C
     const encoded = record === null ? null : codec.encode({ kind, name, tag }, record);
     if (encoded === null) drops.push(name);
     else puts.push({ name, bytes: encoded, isTombstone: kind === "value" && isTombstone(record) });
-    const bytes = heldBytes(name, record, encoded?.length ?? 0);
+    const bytes = heldBytes(kind, name, record, encoded?.length ?? 0);
     one.after = { tag: record === null ? null : tag, record, bytes, confirmed: false, builtOn: before, hash: null, generation: 0 };
   }
-  const transaction = {
-    checks,
-    claims,
-    puts,
-    drops,
-    appends: appends.map((change) => (change === null ? REPLACED : codec.encodeChange(change))),
-    ...derive(writes),
-  };
-  return { reads, writes, transaction };
+  const changes = appends.map((change) => (change === null ? REPLACED : codec.encodeChange(change)));
+  const { open, state, digestDelta, tombstonesDelta } = derive(writes);
+  return { reads, writes, transaction: { checks, claims, puts, drops, appends: changes, open, state, digestDelta, tombstonesDelta } };
 }
 
 /** The number as six bytes. */

@@ -48,12 +48,12 @@ const ELEMENT_BYTES = 200;
 const INDEXED_BYTES = 64;
 
 /** About how much memory an entry takes. For a record that is a list of short elements, that is forty times its encoded bytes. */
-export function heldBytes(name: string, record: Records[RecordKind] | null, encodedBytes: number): number {
+export function heldBytes(kind: RecordKind, name: string, record: Records[RecordKind] | null, encodedBytes: number): number {
   const bytes = name.length + ENTRY_BYTES + encodedBytes;
   if (record === null) return bytes;
-  if ("entries" in record) return bytes + INDEXED_BYTES * record.entries.length;
-  if ("outcome" in record) return bytes + ELEMENT_BYTES * resultsOf(record.outcome);
-  return "initPayload" in record ? bytes + ELEMENT_BYTES * elementsOf(record) : bytes;
+  if (kind === "index") return bytes + INDEXED_BYTES * (record as Records["index"]).entries.length;
+  if (kind === "row") return bytes + ELEMENT_BYTES * resultsOf((record as Records["row"]).outcome);
+  return kind === "instance" ? bytes + ELEMENT_BYTES * elementsOf(record as InstanceRecord) : bytes;
 }
 
 /** Runs for every write, so it only counts results and expected values instead of measuring each. */

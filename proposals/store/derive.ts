@@ -27,7 +27,7 @@ export function needsBefore(kind: RecordKind): boolean {
   return kind === "instance" || isReplicated(kind);
 }
 
-export type Derived = Pick<BatchTransaction, "open" | "state" | "digestDelta" | "tombstonesDelta">;
+export type Derived = Required<Pick<BatchTransaction, "open" | "state" | "digestDelta" | "tombstonesDelta">>;
 
 /** @param record the record of a key */
 export function isTombstone(record: CacheEntry["record"]): boolean {
@@ -54,7 +54,8 @@ export function derive(writes: readonly Touched[]): Derived {
       if (disappears) state.drops.push(stateName(kind, id));
     }
     if (kind === "value") {
-      const [old, now] = [attachmentOf(id, before), attachmentOf(id, after)];
+      const old = attachmentOf(id, before);
+      const now = attachmentOf(id, after);
       if (old !== now && old !== null) state.drops.push(old);
       if (old !== now && now !== null) state.adds.push(now);
       const added = Number(isTombstone(after.record)) - Number(isTombstone(before.record));

@@ -2,7 +2,6 @@
 import { hash } from "node:crypto";
 import { isEnded } from "../../protocol/leases.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
-import { DIGEST_MODULUS } from "./backend.ts";
 
 /**
  * The hash of one key's state as a binary string, of which the digest uses the first 16 characters. "" for a key without a record. A
@@ -12,12 +11,13 @@ export function hashOfState(key: string, state: KeyState | null): string {
   if (state === null) return "";
   const { value, version, lease } = state;
   if (lease !== undefined) return hash("sha256", `${LEASED}${lease}${hashOfState(key, { value, version })}`, "binary");
-  const text = Buffer.allocUnsafe(13 + key.length + (state.value?.length ?? 0));
+  const text = Buffer.allocUnsafe(13 + key.length + (value?.length ?? 0));
   text.writeUInt32BE(key.length, 0);
-  text.writeDoubleBE(state.version, 4);
-  text.writeUInt8(state.value === null ? 0 : 1, 12);
-  text.write(key, 13, "latin1");
-  if (state.value !== null) text.set(state.value, 13 + key.length);
+  text.writeDoubleBE(version, 4);
+  text[12] = value === null ? 0 : 1;
+  // For a key of the usual length, this loop is faster than `write`.
+  for (let i = 0; i < key.length; i++) text[13 + i] = key.charCodeAt(i);
+  if (value !== null) text.set(value, 13 + key.length);
   return hash("sha256", text, "binary");
 }
 
@@ -43,9 +43,17 @@ export function addHash(sum: DigestSum, hashed: string, times: 1 | -1): void {
   }
 }
 
+const digestBytes = new DataView(new ArrayBuffer(16));
+
 /** @returns the sum in [0, 2^128) */
 export function digestOfSum(sum: DigestSum): bigint {
-  let total = 0n;
-  for (const part of sum) total = (total << 32n) + BigInt(part);
-  return ((total % DIGEST_MODULUS) + DIGEST_MODULUS) % DIGEST_MODULUS;
+  if (sum.every((part) => part === 0)) return 0n;
+  let carry = 0;
+  for (let part = 3; part >= 0; part--) {
+    const total = (sum[part] as number) + carry;
+    // This stores the total modulo 2^32, also a negative one.
+    digestBytes.setUint32(4 * part, total);
+    carry = Math.floor(total / 2 ** 32);
+  }
+  return (digestBytes.getBigUint64(0) << 64n) | digestBytes.getBigUint64(8);
 }

@@ -96,6 +96,11 @@ export function createCommitter({
   function applyOutcome(taken: readonly Queued[], outcome: BatchOutcome): void {
     counter = Math.max(counter, outcome.counter);
     transactions += taken.length;
+    if (outcome.failed.every(({ length }) => length === 0)) {
+      for (const one of taken) confirm(one.attempt);
+      for (const one of taken) one.resolve(null);
+      return;
+    }
     /** The failed attempts, each with its reads that were out of date. */
     const failures = new Map<Queued, readonly Touched[]>();
     for (const [i, one] of taken.entries()) {
@@ -107,7 +112,7 @@ export function createCommitter({
       const lost = failed.flatMap((at) => one.attempt.reads[at] ?? []);
       failures.set(one, lost);
     }
-    if (failures.size > 0) undo(failures);
+    undo(failures);
     for (const one of taken) one.resolve(failures.get(one) ?? null);
   }
 
@@ -178,7 +183,8 @@ export function createCommitter({
   }
 
   function enqueue(...more: readonly Queued[]): void {
-    queue.push(...heldBack.splice(0), ...more);
+    if (heldBack.length > 0) queue.push(...heldBack.splice(0));
+    queue.push(...more);
     if (isDeferred) return;
     isDeferred = true;
     defer(pump);

@@ -62,7 +62,7 @@ export function createLoader({
   }
   function entryOf({ ref, name }: Wanted, bytes: Uint8Array | null): CacheEntry {
     const { tag, record } = bytes === null ? ABSENT : codec.decode({ kind: ref.kind, name }, bytes);
-    const held = heldBytes(name, record, bytes?.length ?? 0);
+    const held = heldBytes(ref.kind, name, record, bytes?.length ?? 0);
     return { tag, record, bytes: held, confirmed: true, builtOn: null, hash: null, generation: 0 };
   }
   /** Sends one command after the other, because the timeout of each begins when it is sent. */
