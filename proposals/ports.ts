@@ -129,7 +129,7 @@ export type PeerRequestOptions = {
   /** How long the request may wait to share a message with a more urgent one; 0 unless given. */
   readonly mayWaitMs?: number;
   /** W3C traceparents of the client requests that this request serves. */
-  readonly traces?: ReadonlySet<string>;
+  readonly traces?: ReadonlySet<string> | undefined;
 };
 
 /** The connections to the other datacenters. Methods throw only if no reply arrived, never because of a reply's content. */

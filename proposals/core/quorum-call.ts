@@ -157,11 +157,7 @@ async function sendOnce(
     if (local) return await ctx.handleLocally(request);
     const startMs = ctx.clock.monotonicMs();
     const traces = "id" in request ? ctx.inFlight.proposals.get(request.id)?.traces : undefined;
-    const response = await ctx.peers.request(to, request, {
-      timeoutMs: Math.max(1, timeoutMs),
-      signal,
-      ...(traces === undefined ? {} : { traces }),
-    });
+    const response = await ctx.peers.request(to, request, { timeoutMs: Math.max(1, timeoutMs), signal, traces });
     if (!ctx.health.recordReply(to, response, ctx.clock.monotonicMs() - startMs)) return null;
     // The reply carries the links that this replica lacks, so it need not wait for the next sync (RECONFIGURE 14).
     if (response.reply.kind === "staleEpoch") takeLinks(ctx, response.reply.links);

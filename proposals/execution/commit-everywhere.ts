@@ -16,12 +16,7 @@ export function commitEverywhere(ctx: Context, instance: CommittedInstance): voi
   const mayWaitMs =
     instance.deps.explicit.length === 0 ? ctx.limits.commitWaitMs + busyMs(ctx.clock, ctx.limits.batchPauseMaxMs, ctx.limits) : 0;
   const traces = ctx.inFlight.proposals.get(instance.id)?.traces;
-  const options = {
-    timeoutMs: timeFor(instance.value, ctx.limits),
-    signal: ctx.stop.signal,
-    mayWaitMs,
-    ...(traces === undefined ? {} : { traces }),
-  };
+  const options = { timeoutMs: timeFor(instance.value, ctx.limits), signal: ctx.stop.signal, mayWaitMs, traces };
   const short = shortCommitOf(ctx, instance);
   for (const to of replicationPeers(ctx)) {
     if (short !== null && takesShortCommit(ctx, to, instance.epoch)) void commitShortAt(ctx, to, short, instance, options);
@@ -44,9 +39,10 @@ async function commitShortAt(
 }
 
 async function commitAt(ctx: Context, to: ReplicaId, instance: CommittedInstance, options: PeerRequestOptions): Promise<void> {
+  const { id, epoch, value, deps } = instance;
   for (let attempt = 0; attempt < ctx.limits.commitAttempts && !ctx.stop.signal.aborted; attempt++) {
     try {
-      const response = await ctx.peers.request(to, { kind: "commit", ...instance }, options);
+      const response = await ctx.peers.request(to, { kind: "commit", id, epoch, value, deps }, options);
       if (ctx.health.recordReply(to, response, null) && response.reply.kind !== "refused") return;
     } catch {
       // No reply. Retry below, unless the member is suspected.

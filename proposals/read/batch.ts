@@ -62,7 +62,9 @@ function inBatches(reads: readonly Queued[], keysMax: number): Map<Key, Queued[]
     const last = batches.at(-1);
     const batch = last !== undefined && (last.has(read.key) || last.size < keysMax) ? last : new Map<Key, Queued[]>();
     if (batch !== last) batches.push(batch);
-    batch.set(read.key, [...(batch.get(read.key) ?? []), read]);
+    const ofKey = batch.get(read.key);
+    if (ofKey === undefined) batch.set(read.key, [read]);
+    else ofKey.push(read);
   }
   return batches;
 }
@@ -72,7 +74,8 @@ function inBatches(reads: readonly Queued[], keysMax: number): Map<Key, Queued[]
  * for. Otherwise each key is queried again alone, so that its reads do not wait for writes to other keys.
  */
 function sendBatch({ queryReadIndex, isExecuted }: Dependencies, batch: ReadonlyMap<Key, readonly Queued[]>): void {
-  const deadlineMs = Math.max(...[...batch.values()].flat().map((read) => read.deadlineMs));
+  let deadlineMs = Number.NEGATIVE_INFINITY;
+  for (const reads of batch.values()) for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
   const shared = queryReadIndex([...batch.keys()], deadlineMs);
   for (const [key, reads] of batch) {
     const index = shared.then((all) =>

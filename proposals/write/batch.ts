@@ -87,22 +87,18 @@ async function sendBatch(parts: Dependencies, batch: readonly Queued[], contende
       batch.map(({ request }) => request),
       contended,
     );
-    const indexOf = new Map(requests.map((request, index) => [request, index]));
-    const traces = new Set(requests.flatMap(({ trace }) => trace ?? []));
+    const traces = new Set<string>();
+    for (const { trace } of requests) if (trace !== null) traces.add(trace);
     const outcome = parts.awaitOutcome(own.id, traces, Math.max(...requests.map(({ deadlineMs }) => deadlineMs)));
     void parts.lead(own);
     parts.meter.observe("epoxy_batch_entries", requests.length);
     for (const { request, resolve } of batch) {
-      const index = indexOf.get(request);
-      if (index !== undefined) resolve({ id: own.id, index, outcome });
+      const index = requests.indexOf(request);
+      if (index >= 0) resolve({ id: own.id, index, outcome });
     }
-    const queuedOf = new Map(batch.map((queued) => [queued.request, queued]));
     for (const other of others) {
-      void sendBatch(
-        parts,
-        other.flatMap((request) => queuedOf.get(request) ?? []),
-        "keep",
-      );
+      const queued = batch.filter(({ request }) => other.includes(request));
+      void sendBatch(parts, queued, "keep");
     }
   } catch (error) {
     for (const { reject } of batch) reject(error);

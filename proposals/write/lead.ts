@@ -87,8 +87,7 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
       slowMs,
     });
   };
-  const alone = conclude(new Map(), false);
-  if (alone !== null) return alone;
+  if (others.length === 0) return conclude(new Map(), false);
   return quorumCall<Conclusion>(ctx, {
     to: others,
     request: { kind: "preAccept", epoch: own.epoch, id: own.id, payload: own.payload, deps: own.deps },

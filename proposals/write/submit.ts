@@ -108,10 +108,12 @@ async function submitOnce(
   requests: readonly ClientRequest[],
   contended: "separate" | "keep",
 ) {
-  const previous = new Map(requests.map((request) => [request, request.client.id]));
+  const previous = requests.map(({ client }) => client.id);
   /** Must be called before the write is sent to the store, because from then on the pre-accept may be durable. */
   const setInstance = (chosen: readonly ClientRequest[], id: InstanceId | null = null) => {
-    for (const request of requests) request.client.id = chosen.includes(request) ? id : (previous.get(request) ?? null);
+    requests.forEach((request, i) => {
+      request.client.id = chosen.includes(request) ? id : (previous[i] ?? null);
+    });
   };
   try {
     const reply = await ctx.store.transact((tx) => {
@@ -137,7 +139,9 @@ async function submitOnce(
       if (step.reply.deps.explicit.length > ctx.limits.submitDepsMax) return { kind: "tooManyConflicts" } as const;
       applyWrites(tx, step.writes);
       if (slot.write !== null) tx.put(slot.write);
-      for (const before of new Set(chosen.flatMap((request) => previous.get(request) ?? []))) markResubmitted(tx, before, id);
+      previous.forEach((before, i) => {
+        if (before !== null && chosen.includes(requests[i] as ClientRequest)) markResubmitted(tx, before, id);
+      });
       setInstance(chosen, id);
       return { kind: "submitted", slot, deps: step.reply.deps as Deps, payload: step.reply.payload, chosen, others } as const;
     });
