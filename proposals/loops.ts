@@ -44,9 +44,19 @@ async function loop(ctx: Context, everyMs: number, name: string, step: () => Pro
       ctx.fatal(error);
       if (!ctx.stop.signal.aborted) ctx.log.debug({ loop: name, error: String(error) }, "a background step failed; it is tried again");
     }
-    // Jitter keeps replicas that started together from acting in lockstep.
-    await ctx.clock.sleep(everyMs * (0.9 + 0.2 * ctx.random.next()), ctx.stop.signal);
+    await ctx.clock.sleep(sleepMs(ctx, everyMs), ctx.stop.signal);
   }
+}
+
+/**
+ * Jitter keeps replicas that started together from acting in lockstep. The loops of one process all wake on the same ticks of its clock,
+ * since each wake-up costs an idle process more than the step itself.
+ */
+function sleepMs({ clock, random, limits }: Context, everyMs: number): number {
+  const nowMs = clock.monotonicMs();
+  const tickMs = Math.min(everyMs, limits.loopTickMs);
+  const dueMs = nowMs + everyMs * (0.9 + 0.2 * random.next());
+  return Math.round(dueMs / tickMs) * tickMs - nowMs;
 }
 
 /** Reads identity, chain and members from the store, since another process of this replica may have changed them. */

@@ -286,6 +286,8 @@ export const defaultLimits = Object.freeze({
   savePeersEveryMs: 5_000,
   sweepEveryMs: 250,
   progressEveryMs: 50,
+  /** The background loops wake at multiples of this time. */
+  loopTickMs: 50,
   /** A write that no client waits for is made durable together with one that a client waits for, or after this time. */
   mayWaitMs: 20,
   peerTimeoutMs: 2_000,
