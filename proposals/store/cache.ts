@@ -104,7 +104,7 @@ export function createCache({ entriesMax, bytesMax }: { readonly entriesMax: num
     if (before === GUESSED_ABSENT) put(young, kind, id, entry);
     else if (before?.generation === young.number) put(young, kind, id, entry, before);
     else {
-      remove(old, kind, id);
+      remove(old, kind, id, getFrom(old.entries, kind, id));
       put(young, kind, id, entry, getFrom(young.entries, kind, id));
     }
     if (young.count * 2 > entriesMax || young.bytes * 2 > bytesMax) [young, old] = [next(old), young];
@@ -119,7 +119,8 @@ export function createCache({ entriesMax, bytesMax }: { readonly entriesMax: num
     },
     set,
     drop(kind, id, entry) {
-      for (const generation of [young, old]) if (getFrom(generation.entries, kind, id) === entry) remove(generation, kind, id);
+      if (entry.generation === young.number) remove(young, kind, id, entry);
+      else if (entry.generation === old.number) remove(old, kind, id, entry);
     },
     dropConfirmed() {
       [young, old] = [next(old, young), next()];
@@ -137,8 +138,8 @@ function put(generation: Generation, kind: RecordKind, id: string, entry: CacheE
   entry.generation = generation.number;
 }
 
-function remove(generation: Generation, kind: RecordKind, id: string): void {
-  const before = getFrom(generation.entries, kind, id);
+/** @param before the entry that the generation has under this id */
+function remove(generation: Generation, kind: RecordKind, id: string, before: CacheEntry | undefined): void {
   if (before === undefined) return;
   generation.entries.get(kind)?.delete(id);
   generation.bytes -= before.bytes;

@@ -97,7 +97,7 @@ export function createCommitter({
     counter = Math.max(counter, outcome.counter);
     transactions += taken.length;
     if (outcome.failed.every(({ length }) => length === 0)) {
-      for (const one of taken) confirm(one.attempt);
+      for (const one of taken) confirm(cache, one.attempt);
       for (const one of taken) one.resolve(null);
       return;
     }
@@ -106,7 +106,7 @@ export function createCommitter({
     for (const [i, one] of taken.entries()) {
       const failed = outcome.failed[i] ?? [];
       if (failed.length === 0) {
-        confirm(one.attempt);
+        confirm(cache, one.attempt);
         continue;
       }
       const lost = failed.flatMap((at) => one.attempt.reads[at] ?? []);
@@ -211,11 +211,13 @@ export function createCommitter({
   };
 }
 
-function confirm({ writes }: Attempt): void {
-  for (const { after } of writes) {
+function confirm(cache: Cache, { writes }: Attempt): void {
+  for (const { kind, id, after } of writes) {
     if (after === null) continue;
     after.confirmed = true;
     after.builtOn = null;
+    // Pruning deletes one of these for each key and instance. They would fill half of the cache, and the miss predictor covers them.
+    if (after.record === null && (kind === "index" || kind === "instance")) cache.drop(kind, id, after);
   }
 }
 
