@@ -3,6 +3,7 @@
  *   --seeds N      how many runs; default 100    --from S   the first seed; default 1
  *   --processes    on real processes, and not in the simulator; it stops at the first violation
  *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus; default redis,redis,redis
+ *   --servers N    with --processes: the servers of each datacenter, 1 or 2; default 1
  *   --memory       the simulator's search for collections that grow with finished work
  *   --trace        prints the simulator's trace of each run
  */
@@ -20,13 +21,14 @@ const values = readOptions(import.meta.url, {
   from: { type: "string", default: "1" },
   processes: { type: "boolean", default: false },
   stores: { type: "string" },
+  servers: { type: "string" },
   memory: { type: "boolean", default: false },
   trace: { type: "boolean", default: false },
 });
 const [count, from] = [Number(values.seeds), Number(values.from)];
 const tally = createTally();
-const stores = storesOf(values.stores);
-const cluster = values.processes ? await startTortureCluster(3, { stores }) : null;
+const [stores, servers] = [storesOf(values.stores), serversOf(values.servers)];
+const cluster = values.processes ? await startTortureCluster(3, { stores, servers }) : null;
 const startMs = performance.now();
 let [runs, failed, isStopped] = [0, 0, false];
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
@@ -56,6 +58,14 @@ function storesOf(option: string | undefined): StoreKind[] {
   const kinds = names.flatMap((name) => storeKinds.filter((kind) => kind === name));
   if (values.processes && names.length === 3 && kinds.length === 3) return kinds;
   console.error(`--stores needs --processes, and three of ${storeKinds.join(", ")}: --processes --stores redis,postgres,postgres`);
+  process.exit(2);
+}
+
+/** Ends the process with exit code 2 if the option is not valid. */
+function serversOf(option: string | undefined): number {
+  if (option === undefined) return 1;
+  if (values.processes && /^[12]$/.test(option)) return Number(option);
+  console.error("--servers needs --processes, and is 1 or 2. In the simulator, each seed draws the number");
   process.exit(2);
 }
 

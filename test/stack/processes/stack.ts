@@ -11,7 +11,7 @@ import { systemRuntime } from "../../../epoxy-client/src/runtime.ts";
 import { createAgent } from "../../../epoxy-client/src/undici-agent.ts";
 import type { Rng } from "../../../sim/random.ts";
 import { eventually } from "../../support/api.ts";
-import type { TortureCluster } from "../../torture/cluster.ts";
+import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
@@ -29,6 +29,18 @@ export function createProcessStack(
   losesDisk: boolean,
 ): Stack {
   const urls = cluster.datacenters.map((datacenter) => apiUrl(cluster.place(datacenter)));
+  const serverUrls = (datacenter: number) => cluster.apis(datacenter).map((_, server) => apiUrl(cluster.place(datacenter), server));
+  const serverRng = rng.fork("servers");
+  /** Each client has its own order of the servers of a datacenter, so all of them get requests. */
+  const endpointsFrom = (first: number) =>
+    [...cluster.datacenters.slice(first - 1), ...cluster.datacenters.slice(0, first - 1)].flatMap((datacenter) =>
+      serverRng.chance(0.5) ? serverUrls(datacenter) : serverUrls(datacenter).reverse(),
+    );
+  /** All servers of a datacenter, or in half of the cases one of several. */
+  const someServers = (datacenter: number): Target => {
+    const { length } = cluster.apis(datacenter);
+    return length > 1 && serverRng.chance(0.5) ? { server: serverRng.between(0, length - 1) } : "server";
+  };
   const connectsMs = new Map<string, number>();
   const injection = { rng: rng.fork("databases"), count: report.count };
   let areDatabasesFailing = false;
@@ -39,10 +51,7 @@ export function createProcessStack(
     runtime: systemRuntime,
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) =>
-      assembleClient(
-        { endpoints: [...urls.slice(first - 1), ...urls.slice(0, first - 1)] },
-        { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) },
-      ),
+      assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
     async importKeys(_client, entries) {
       const file = join(cluster.folder, "import.jsonl");
       writeFileSync(file, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
@@ -58,9 +67,10 @@ export function createProcessStack(
       return isDone;
     },
     async pause(datacenter, ms) {
-      cluster.pause(datacenter, "server");
+      const servers = someServers(datacenter);
+      cluster.pause(datacenter, servers);
       await sleep(ms);
-      cluster.resume(datacenter, "server");
+      cluster.resume(datacenter, servers);
     },
     async partition(datacenter, ms) {
       const how = rng.pick(["silent", "refused"] as const);
@@ -73,12 +83,13 @@ export function createProcessStack(
     },
     async crash(datacenter, ms) {
       const part = rng.pick(["server", "server", "store", "both"] as const);
+      const servers = someServers(datacenter);
       if (part !== "server") await untilStarted(cluster, datacenter);
       await Promise.all([
-        part === "store" ? null : cluster.kill(datacenter, "server"),
+        part === "store" ? null : cluster.kill(datacenter, servers),
         part === "server" ? sleep(ms) : killStore(cluster, datacenter, ms, injection),
       ]);
-      if (part !== "store") cluster.start(datacenter, "server");
+      if (part !== "store") cluster.start(datacenter, servers);
     },
     async failDatabases() {
       const datacenters = cluster.datacenters.filter((datacenter) => cluster.stores.databaseOf(datacenter) !== null);
@@ -94,10 +105,9 @@ export function createProcessStack(
     },
     areDatabasesFailing: () => areDatabasesFailing,
     async slowConnects(datacenter, ms, connectMs) {
-      const url = urls[datacenter - 1] as string;
-      connectsMs.set(url, connectMs);
+      for (const url of serverUrls(datacenter)) connectsMs.set(url, connectMs);
       await sleep(ms);
-      connectsMs.delete(url);
+      for (const url of serverUrls(datacenter)) connectsMs.delete(url);
     },
     startChanges() {
       const admin = stack.connect(1);
@@ -125,8 +135,8 @@ export function createProcessStack(
 
 /** A server exits if its store fails while it starts, and no supervisor restarts it here. So a fault of the store waits for this. */
 async function untilStarted(cluster: TortureCluster, datacenter: number): Promise<void> {
-  const api = cluster.api(datacenter);
-  await eventually(`dc-${datacenter} has started`, READY_MS, async () => (await api.request("GET", "/healthz")).status > 0);
+  for (const api of cluster.apis(datacenter))
+    await eventually(`dc-${datacenter} has started`, READY_MS, async () => (await api.request("GET", "/healthz")).status > 0);
 }
 
 async function killStore(cluster: TortureCluster, datacenter: number, downMs: number, injection: Injection): Promise<void> {
