@@ -42,7 +42,7 @@ export async function handleEnvelope(ctx: Context, syncer: Syncer, envelope: Req
   if (refusal === null && ctx.identity.members !== null && header.from !== ctx.identity.replica?.self)
     ctx.health.recordStorage(header.from, header.incarnation, header.counter);
   const replies = await Promise.all(
-    envelope.requests.map(async (request): Promise<PeerReply> => {
+    envelope.requests.map((request): PeerReply | Promise<PeerReply> => {
       const isHandledAnyway =
         request.kind === "healthCheck" ||
         (request.kind === "beginLearning" && ctx.identity.replica === null) ||

@@ -37,6 +37,7 @@ type StreamsDeps = {
 
 /** The grace period in which peers can close their streams when this server stops, or no longer accepts their secret. */
 const GOAWAY_GRACE_MS = 500;
+const NEWLINE = 0x0a;
 
 /**
  * Options for `http.createServer`. With them Node handles other upgrades as ordinary requests. Node 26 needs this, because it parses the
@@ -157,7 +158,7 @@ function serveStream({ app, log, handleMessage, nameRefusal, socket, key, versio
       if (--inFlight < fixedLimits.peerConnectionsMax) socket.resume();
     };
     try {
-      const start = content.indexOf("\n") + 1;
+      const start = content[0] === NEWLINE ? 1 : content.indexOf(NEWLINE) + 1;
       const traces = start <= 1 ? [] : tracesIn(content.toString("latin1", 0, start - 1));
       frames.send(200, number, [await handleMessage({ version, headers, body: content.subarray(start), traces })], end);
     } catch (error) {

@@ -114,10 +114,10 @@ export function createHttpPeers(deps: HttpPeersDeps): HttpPeers {
   };
 
   return {
-    async request(to, request, options) {
+    request(to, request, options) {
       const url = addresses.get(to);
-      if (url === undefined) throw new PeerUnreachable(`replica ${to} has no known address`);
-      if (closed) throw new PeerUnreachable("this process is closing");
+      if (url === undefined) return Promise.reject(new PeerUnreachable(`replica ${to} has no known address`));
+      if (closed) return Promise.reject(new PeerUnreachable("this process is closing"));
       return send(deps, memberLink(to, url), request, options);
     },
     async requestUrl(url, to, request, options) {
@@ -280,10 +280,7 @@ async function deliver(deps: HttpPeersDeps, link: PeerConnection, batch: readonl
     deps.meter.observe("epoxy_peer_round_trip_seconds", (deps.clock.monotonicMs() - startMs) / 1000, { peer });
     deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: "answered" });
     link.streamWarning?.delivered(true);
-    for (const [i, pending] of batch.entries()) {
-      const reply = envelope.replies[i];
-      if (reply !== undefined) pending.resolve({ header: envelope.header, reply });
-    }
+    envelope.replies.forEach((reply, i) => void batch[i]?.resolve({ header: envelope.header, reply }));
   } catch (error) {
     deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: error instanceof PeerRefused ? "refused" : "unreachable" });
     link.streamWarning?.delivered(false);
@@ -321,7 +318,7 @@ async function exchange(deps: HttpPeersDeps, link: PeerConnection, batch: readon
   }
 }
 
-async function transmit(
+function transmit(
   deps: HttpPeersDeps,
   link: PeerConnection,
   batch: readonly Pending[],
@@ -332,7 +329,7 @@ async function transmit(
   let deadlineMs = 0;
   for (const pending of batch) {
     deadlineMs = Math.max(deadlineMs, pending.deadlineMs);
-    for (const trace of pending.traces ?? []) traces.add(trace);
+    if (pending.traces !== null) for (const trace of pending.traces) traces.add(trace);
   }
   // An unresponsive peer must not hold a connection forever. The requests' own timeouts fire first, with a better message.
   deadlineMs += ABORT_AFTER_MS;

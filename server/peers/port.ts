@@ -99,7 +99,7 @@ export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(nul
   addQueryRoute(app, deps);
   acceptStreams(app, {
     ...deps,
-    async handleMessage({ version, headers, body, traces }) {
+    handleMessage({ version, headers, body, traces }) {
       const envelope = decode(version, body);
       checkPeerSender(deps.secrets.now(), headers, envelope.header);
       return handleEnvelope(deps, version, envelope, traces);

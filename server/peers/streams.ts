@@ -45,6 +45,8 @@ type OpenStream = Stream & {
   hasCapacity(): boolean;
 };
 
+/** A request begins with a line that has its traces. */
+const NO_TRACES = Buffer.from("\n");
 const OPENING_MS = 3_000;
 /** The backoff after a failed upgrade. Older builds and some proxies refuse it, but they may be replaced, so it is retried. */
 const BACKOFF_MS = 1_000;
@@ -115,9 +117,12 @@ export function createStreams(deps: StreamDeps): Streams {
   return {
     current(sender) {
       // Drop closed streams, those that a joining replica opened before it had its id, and those of a secret that no longer signs.
-      const [secret] = secrets.now();
-      for (const stream of open) if (!stream.isFor(sender, secret)) stream.drain();
-      open = open.filter((stream) => stream.isFor(sender, secret));
+      const secret = secrets.now()[0];
+      for (const stream of open) {
+        if (stream.isFor(sender, secret)) continue;
+        stream.drain();
+        open = open.filter((other) => other !== stream);
+      }
       const free = open.find((stream) => stream.hasCapacity());
       const isWanted = free === undefined ? open.length < STREAMS_MAX : free.isOld();
       if (isWanted && !isOpening && clock.monotonicMs() >= notBeforeMs) void begin(sender);
@@ -171,7 +176,7 @@ function openStream({ clock, responseBytesMax, socket, secret, key, version, sen
         if (lastFrameMs < sentMs) socket.destroy();
       });
       waiting.set(number, end);
-      frames.send(REQUEST, number, [Buffer.from(`${traceText(traces)}\n`), body]);
+      frames.send(REQUEST, number, [traces.size === 0 ? NO_TRACES : Buffer.from(`${traceText(traces)}\n`), body]);
     });
 
   let onHello = () => {};
