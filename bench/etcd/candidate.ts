@@ -56,7 +56,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
     id,
     async takeTurn(leader, act) {
       cluster.signal("SIGCONT");
-      await cluster.untilReady(leader);
+      await Promise.all([cluster.untilReady(leader), sleep(Math.min(cluster.resumeMs, idleTimeoutMs))]);
       await untilIdle(cluster, idleTimeoutMs);
       await act();
       await relay.setDelays(null);

@@ -73,9 +73,9 @@ function drawPanel({ part, series }: Panel, top: number): string[] {
       ];
     });
     const limit = limitLine(left - 3, 2 * middle - left + 3, yOf(limitMs(regions, region)));
-    return [...bars, limit, text("name", middle, bottom + 34, `client in ${regionNames[region]} (${region})`)];
+    return [...bars, limit, text("name", middle, bottom + 34, `${regionNames[region]} (${region})`)];
   });
-  return [text("left name", margin, top + 18, `${regions.length} regions`), ...groups];
+  return [text("left name", margin, top + 18, `${regions.length} regions, by the region of the client`), ...groups];
 }
 
 function rectangle(kind: string, x: number, y: number, across: number, down: number): string {

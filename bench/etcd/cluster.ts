@@ -7,6 +7,8 @@ export type Cluster = {
   readonly version: string;
   readonly endpoints: readonly string[];
   readonly peers: readonly RelayedMember[];
+  /** How long after a pause it may still begin work that the pause caused. Until then it may look idle. */
+  readonly resumeMs: number;
   /** The processes of all members, and Temporal's if the store has it. */
   pids(): { readonly store: readonly number[]; readonly temporal: readonly number[] };
   signal(signal: "SIGSTOP" | "SIGCONT"): void;

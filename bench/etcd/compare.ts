@@ -45,6 +45,7 @@ const idleTimeoutMsPerSecond = 2_500;
 
 export async function compare(settings: Settings, signal: AbortSignal): Promise<Results> {
   checkMachine();
+  // In a scope, so that Ctrl-C waits until a half-built folder is removed from the cache.
   const programs = await withScope(signal, (scope) => scope.acquire(prepare(settings, signal), () => undefined));
   const base = beginSitting(settings, programs);
   const { results, progress } = base;

@@ -15,6 +15,8 @@ import type { Build } from "./programs.ts";
 
 /** Only guards against a hang. */
 const hangTimeoutMs = 180_000;
+/** A worker takes a pause for an outage of Temporal. After its next probe it restarts, which costs about half a second of CPU time. */
+const resumeMs = 2_000;
 const patient = { timeoutMs: 60_000, maxAttempts: 100 };
 
 export async function startEpoxy(scope: Scope, build: Build, { members, port, onIncident }: ClusterPlan): Promise<Cluster> {
@@ -38,6 +40,7 @@ export async function startEpoxy(scope: Scope, build: Build, { members, port, on
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
     endpoints,
     peers: places.map((place) => ({ target: new URL(peerUrl(place)).host, header: `epoxy-from: ${idOf(place)}` })),
+    resumeMs,
     pids: () => pidsOf(cluster),
     signal: (name) => signalAll(cluster, name),
     untilReady: () => untilReady(endpoints, signal),

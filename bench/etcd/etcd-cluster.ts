@@ -50,6 +50,7 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     version: `etcd ${etcd.version}`,
     endpoints,
     peers: members.map(({ peerUrl }) => ({ target: new URL(peerUrl).host, header: `x-peerurls: ${peerUrl}` })),
+    resumeMs: 0,
     pids: () => ({ store: processes.map((each) => each.pid()).filter((pid) => pid !== null), temporal: [] }),
     signal(signal) {
       for (const each of processes) each.signal(signal);

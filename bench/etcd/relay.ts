@@ -22,7 +22,7 @@ export type Relay = {
 type Request = { readonly members?: readonly RelayedMember[]; readonly oneWayMs?: readonly (readonly number[])[] };
 type State = { readonly ports: readonly number[]; readonly bytes: number };
 
-const pings = 5;
+const pings = 11;
 
 export async function startRelay(scope: Scope, goTool: string, members: readonly RelayedMember[]): Promise<Relay> {
   const relay = startLineProcess<Request, State>(scope, "the relay", [goTool, "relay"]);

@@ -1,0 +1,60 @@
+/** The options and files that `npm run bench -- etcd` reads, and its choice of an etcd. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { chartOf } from "../../../bench/etcd/chart.ts";
+import { readResults, writeChart, writeResults } from "../../../bench/etcd/files.ts";
+import { findEtcd } from "../../../bench/etcd/programs.ts";
+import { settingsOf } from "../../../bench/etcd/settings.ts";
+import { regionRunOf, resultsOf } from "./sample.ts";
+
+function newFolder(t: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-test-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+test("by default all parts run five times after the full warm-up, and parts always run in one order", () => {
+  const { parts, pairs, warmUp } = settingsOf({});
+  assert.deepEqual([parts, pairs, warmUp], [["machine", "three", "five"], 5, { writes: 100_000, single: 20_000 }]);
+  assert.deepEqual(settingsOf({ parts: "five,machine" }).parts, ["machine", "five"]);
+});
+
+test("a wrong option is refused by name", () => {
+  for (const [options, message] of [
+    [{ parts: "machine,four" }, /--parts has no part "four": choose from machine, three, five/],
+    [{ parts: "" }, /--parts has no part ""/],
+    [{ pairs: "0" }, /--pairs must be a whole number from 1/],
+    [{ seconds: "soon" }, /--seconds must be a number/],
+    [{ "warmup-writes": "1e5" }, /--warmup-writes must be a whole number/],
+    [{ out: "chart.svg" }, /--out must name a .json file/],
+    [{ from: "a.json", pairs: "3" }, /--from measures nothing: leave out --pairs/],
+  ] as const)
+    assert.throws(() => settingsOf(options), { name: "UsageError", message });
+});
+
+test("the chart is redrawn from the JSON file, and other files are refused", (t) => {
+  const file = join(newFolder(t), "new", "results.json");
+  const results = resultsOf([regionRunOf(null, "region-write-1", 0, [60, 60, 80])]);
+  assert.throws(() => readResults(file), /cannot read results from .*ENOENT/);
+  writeResults(file, results);
+  assert.equal(readFileSync(writeChart(file, readResults(file)) ?? "", "utf8"), chartOf(results));
+  writeFileSync(file, "{}");
+  assert.throws(() => readResults(file), /it was not written by this benchmark/);
+});
+
+test("another version than etcd 3.6 is refused in ETCD, and skipped on PATH", (t) => {
+  const folder = newFolder(t);
+  const path = join(folder, "etcd");
+  const install = (version: string) => writeFileSync(path, `#!/bin/sh\necho "etcd Version: ${version}"\n`, { mode: 0o755 });
+  const warned = t.mock.method(console, "error", () => undefined);
+  assert.throws(() => findEtcd({ ETCD: path }), /is not a working etcd/);
+  install("3.4.23");
+  assert.throws(() => findEtcd({ ETCD: path }), /is etcd 3\.4\.23: set ETCD to etcd 3\.6/);
+  assert.notEqual(findEtcd({ PATH: folder })?.path, path);
+  assert.match(warned.mock.calls[0]?.arguments[0], /is etcd 3\.4\.23, and is skipped/);
+  install("3.6.1");
+  for (const env of [{ ETCD: path }, { PATH: folder }]) assert.deepEqual(findEtcd(env), { path, version: "3.6.1" });
+});

@@ -1,0 +1,106 @@
+/** The tables and the chart of `npm run bench -- etcd`. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { chartOf } from "../../../bench/etcd/chart.ts";
+import { leadersOfRound, limitMs, regionsOf } from "../../../bench/etcd/network.ts";
+import { reportOf } from "../../../bench/etcd/report.ts";
+import type { Results } from "../../../bench/etcd/results.ts";
+import { regionRunOf, resultsOf, runOf } from "./sample.ts";
+
+function assertHasRows(results: Results, ...rows: string[]): void {
+  const report = reportOf(results);
+  for (const row of rows) assert.ok(report.includes(row), `${row}\nis not in\n${report}`);
+  assert.doesNotMatch(report, /NaN|undefined|∞/);
+}
+
+describe("the network", () => {
+  test("its limit is the round trip to the nearest majority", () => {
+    const limits = Object.values(regionsOf).map((all) => all.map((region) => limitMs(all, region)));
+    assert.deepEqual(limits, [
+      [59.9, 59.9, 70.5],
+      [59.9, 70.5, 127.3, 72.5, 111.7],
+    ]);
+  });
+
+  test("etcd takes a turn in each round and leads in each region, whatever the number of rounds", () => {
+    for (const all of Object.values(regionsOf)) {
+      for (let rounds = 1; rounds <= 7; rounds++) {
+        const leaders = Array.from({ length: rounds }, (_, round) => leadersOfRound(all, round, rounds));
+        assert.ok(leaders.every((each) => each.length > 0));
+        assert.deepEqual(new Set(leaders.flat()), new Set(all));
+        assert.equal(leaders.flat().length, Math.max(rounds, all.length));
+      }
+    }
+  });
+});
+
+describe("the report", () => {
+  test("takes ratios within a round, and leaves out cold runs, warm-ups and a round without its pair", () => {
+    const writes = (candidate: "etcd" | "epoxy", counts: number[]) =>
+      counts.map((requests, round) => runOf(candidate, "write-64", round, { requests }));
+    const early = [
+      runOf("etcd", "write-64", "cold", { requests: 800 }),
+      runOf("epoxy", "write-64", "cold", { requests: 200 }),
+      runOf("epoxy", "write-64", "warm-up", { requests: 2 }),
+    ];
+    assertHasRows(
+      resultsOf([...early, ...writes("etcd", [1_000, 4_000, 2_000]), ...writes("epoxy", [1_000, 3_800, 1_000, 9_000])]),
+      "| writes, 64 clients: requests a second | etcd | 0.95 (0.50 to 1.00) | at least 0.9: met |",
+      "| writes, 64 clients: requests a second | 1,000 (500 to 2,000) | 1,200 (500 to 4,500) | 0.95 (0.50 to 1.00) |",
+      "| writes, 64 clients: requests a second | 400 | 100 | 0.25 |",
+      "| writes, 256 clients: requests a second | etcd | not measured | at least 1 |",
+      "No request failed.",
+    );
+  });
+
+  test("counts the CPU time of the members, and shows that of Temporal and the load generator apart", () => {
+    const cpuMs = { store: 2_500, temporal: 500, generator: 200, relay: 0 };
+    const died = [runOf("etcd", "write-1", 1), runOf("epoxy", "write-1", 1, { cpuMs: null })];
+    assertHasRows(
+      resultsOf([runOf("etcd", "write-1", 0), runOf("epoxy", "write-1", 0, { cpuMs }), ...died]),
+      "CPU time of all processes in ms | etcd | 2.50 | at most 2.3: missed |",
+      "| writes, one client | Epoxy | 2.500 | 0.500 | 0.200 |",
+    );
+  });
+
+  test("judges bytes only against the commit that their target names", () => {
+    const runs = [runOf("baseline", "batch-bytes", 0, { peerBytes: 170e6 }), runOf("epoxy", "batch-bytes", 0, { peerBytes: 85e6 })];
+    assertHasRows(resultsOf(runs, { baseline: "c018463" }), "| 1.00 | 0.50 | at most 0.55: met |", "| not measured | 340 | 170 |");
+    assertHasRows(resultsOf(runs, { baseline: "1234567" }), "| not measured | not measured | at most 0.55 |");
+  });
+
+  test("has each region, and the mean multiple of the limit, for each place of etcd's leader", () => {
+    const runs = [
+      regionRunOf(null, "region-conflict-16", 0, [59.9, 59.9, 4 * 70.5]),
+      regionRunOf("VA", "region-conflict-16", 0, [119.8, 119.8, 141]),
+      regionRunOf("EU", "region-conflict-16", 1, [179.7, 179.7, 211.5]),
+    ];
+    assertHasRows(
+      resultsOf(runs),
+      "25 % conflicts: p99 | the network's limit | 4.00 | at most 3.5: missed |",
+      "| Epoxy | 60/120 | 60/120 | 282/564 | 2.00 | 4.00 |",
+      "| etcd, leader in Virginia | 120/240 | 120/240 | 141/282 | 2.00 | 4.00 |",
+      "| etcd, leader in Ireland | 180/359 | 180/359 | 212/423 | 3.00 | 6.00 |",
+    );
+  });
+
+  test("shows failed requests, also those of a warm-up, and incidents", () => {
+    const results = resultsOf([runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })], { incidents: ["dc-1 died"] });
+    assertHasRows(results, "| machine, batch, warm-up | Epoxy | 429 a\\|b c | 7 |", "**Incident.** dc-1 died");
+    assert.doesNotMatch(reportOf(results), /No request failed/);
+  });
+});
+
+describe("the chart", () => {
+  test("has bars in proportion to the latencies, and a limit for each region", () => {
+    const runs = [regionRunOf(null, "region-write-1", 0, [60, 60, 80]), regionRunOf("CA", "region-write-1", 0, [60, 120, 200])];
+    const panel = chartOf(resultsOf(runs))?.split("3 regions")[1] ?? "";
+    const bars = [...panel.matchAll(/<rect class="(\w+)".* height="([\d.]+)"/g)].map(([, kind, height]) => `${kind} ${height}`);
+    assert.deepEqual(bars, ["epoxy 45", "etcd 45", "epoxy 45", "etcd 90", "epoxy 60", "etcd 150"]);
+    assert.equal(panel.match(/class="limit"/g)?.length, 3);
+  });
+
+  test("is not drawn without regions", () => {
+    assert.equal(chartOf(resultsOf([runOf("epoxy", "write-1", 0)])), null);
+  });
+});

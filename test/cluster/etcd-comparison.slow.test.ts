@@ -1,0 +1,66 @@
+/** `npm run bench -- etcd` with tiny counts. Nothing here depends on how fast either store is. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { readResults } from "../../bench/etcd/files.ts";
+import { findEtcd, findGo, goModule } from "../../bench/etcd/programs.ts";
+import { reportOf } from "../../bench/etcd/report.ts";
+import { goals } from "../../bench/etcd/targets.ts";
+import { batchKeys } from "../../bench/etcd/workloads.ts";
+import { portIsTaken } from "../../cli/dev/processes.ts";
+import { build, distIsCurrent } from "../../scripts/build.mjs";
+import { cacheFolder } from "../../scripts/tools.mjs";
+import { freeBase } from "../support/cluster.ts";
+import { runNode } from "../support/run-node.ts";
+
+const skip = whyNot();
+
+/** Without etcd the Go tests are skipped too, since compiling its client takes minutes. */
+function whyNot(): string | false {
+  if (process.platform !== "linux") return "the comparison runs only on Linux";
+  if (findGo() === null) return "Go is missing";
+  return findEtcd() === null ? "etcd 3.6 is missing: npm run bench -- etcd builds it" : false;
+}
+
+test("the load generator and the relay pass their Go tests", { skip }, () => {
+  const { status, stdout, stderr } = spawnSync(findGo() ?? "go", ["test", "."], { cwd: goModule, encoding: "utf8" });
+  assert.equal(status, 0, `${stdout}${stderr}`);
+});
+
+test("the comparison measures each target, draws the chart, and leaves nothing behind", { skip }, async (t) => {
+  if (!distIsCurrent()) build();
+  // In the cache, because the temporary folder may be in memory, which the comparison refuses.
+  mkdirSync(cacheFolder(), { recursive: true });
+  const folder = mkdtempSync(join(cacheFolder(), "tmp-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const [out, port] = [join(folder, "results.json"), await freeBase()];
+  const tiny = ["--parts=machine,three", "--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
+  const { code, output } = await runNode(["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`], { TMPDIR: folder });
+  assert.equal(code, 0, output);
+
+  const results = readResults(out);
+  assert.ok(output.includes(reportOf(results)), output);
+  assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
+  // The target for bytes needs a baseline, and so short a run may use less than one tick of CPU time.
+  const unmeasured = goals.filter((goal) => goal.ratios(results, "epoxy").length === 0 && !goal.title.includes("CPU"));
+  assert.deepEqual(unmeasured, goals.slice(-1));
+  for (const candidate of ["etcd", "epoxy"]) {
+    const runs = results.runs.filter((run) => run.candidate === candidate);
+    assert.ok(runs.every(({ requests }) => requests > 0));
+    assert.equal(new Set(runs.filter(({ round }) => round === 0).map(({ workload }) => workload)).size, 12);
+    assert.equal(runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests, 100);
+    // A quorum needs each key and its value at one other member at least.
+    assert.ok((runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >= batchKeys * (16 + 64));
+  }
+  assert.deepEqual(new Set(results.runs.map(({ leader }) => leader)), new Set([null, "CA", "VA", "EU"]));
+  assert.ok((results.roundTrips.find(({ from, to }) => from === "CA" && to === "EU")?.measuredMs ?? 0) >= 141.2);
+  assert.ok(existsSync(join(folder, "results.svg")));
+
+  assert.deepEqual(
+    readdirSync(folder).filter((name) => name.startsWith("epoxy-")),
+    [],
+  );
+  for (let offset = 0; offset < 50; offset++) assert.equal(await portIsTaken(port + offset), false, `port ${port + offset}`);
+});
