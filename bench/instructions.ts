@@ -35,11 +35,12 @@ const options = readOptions(import.meta.url, {
 });
 
 /**
- * V8 compiles and collects on the main thread, and decides nothing by the time. The old generation is never collected, since one major
- * collection more or less would change a result by a tenth.
+ * V8 compiles and collects on the main thread, and decides nothing by the time. The old generation is not collected during a count, since
+ * one major collection would change it by a tenth.
  */
 const predictable = [
   "--predictable",
+  "--expose-gc",
   "--min-semi-space-size=16",
   "--max-semi-space-size=16",
   "--initial-old-space-size=3000",

@@ -21,14 +21,7 @@ export function createCounter(folder: string): Counter {
   const valgrind = onPath("valgrind");
   if (valgrind === null) throw new CommandError("valgrind is not on PATH: install it, or use --profile, which does not need it");
   mkdirSync(folder);
-  // V8 reuses the memory of generated code only after a major collection, so valgrind need not check for changed code.
-  const flags = [
-    "--tool=cachegrind",
-    "--cache-sim=no",
-    "--smc-check=none",
-    `--cachegrind-out-file=${join(folder, "%p")}`,
-    `--log-file=${folder}.log`,
-  ];
+  const flags = ["--tool=cachegrind", "--cache-sim=no", `--cachegrind-out-file=${join(folder, "%p")}`, `--log-file=${folder}.log`];
   return {
     command: (counted) => [valgrind, ...flags, ...counted],
     takeCount() {

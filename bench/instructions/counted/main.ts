@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { Session } from "node:inspector/promises";
 import { join } from "node:path";
-import { setFlagsFromString } from "node:v8";
+import { GCProfiler, setFlagsFromString } from "node:v8";
 import { createClient } from "./client.ts";
 import { formCluster } from "./cluster.ts";
 import { DATACENTERS, type Plan, sendControl } from "./control.ts";
@@ -24,9 +24,13 @@ function count(): void {
 }
 
 async function counted(work: () => Promise<void>): Promise<void> {
+  const collections = new GCProfiler();
+  collections.start();
   count();
   await work();
   count();
+  if (collections.stop().statistics.some(({ gcType }) => gcType === "MarkSweepCompact"))
+    throw new Error("a major garbage collection would distort this count: use a smaller --scale");
 }
 
 async function profiled(file: string, work: () => Promise<void>): Promise<void> {
@@ -57,7 +61,11 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   const [warmUp, measured] = [requestsOf(workload, workload.warmUp), requestsOf(workload, workload.measured)];
   lockstep.setBusyShare(workload.busyShare);
   await send([firstRequest]);
+  const lastQuarter = warmUp.splice(0, warmUp.length / 4);
   await send(warmUp);
+  // Dead buffers would force a major collection during the count. It discards some optimized code, so the warm-up goes on after it.
+  globalThis.gc?.();
+  await send(lastQuarter);
   const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
   await (plan.profiles === null ? counted(measure) : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
   for (const client of clients) client.close();
