@@ -110,6 +110,16 @@ test("nothing is built on a transaction that was itself built on one that lost a
   );
 });
 
+test("a pruned record leaves the cache, unless it was written again meanwhile", async () => {
+  const store = openMemoryStore({ disk: createMemoryDisk(), processId: "a" });
+  const [pruned, rewritten] = [instance(1, 1), instance(1, 2)];
+  await store.transact(putAll(pruned, rewritten));
+  const pruning = store.transact(putAll({ ...pruned, record: null }, { ...rewritten, record: null }));
+  await Promise.all([pruning, store.transact(putAll(rewritten))]);
+  assert.equal(store.stats().cached, 1);
+  assert.deepEqual(await store.readCached("instance", [pruned.id, rewritten.id]), [null, rewritten.record]);
+});
+
 test("the cache keeps to its bytes", () => {
   const cache = createCache({ entriesMax: 1000, bytesMax: 1000 });
   for (let i = 0; i < 100; i++) cache.set("value", `${i}`, entry(true, 100));
