@@ -217,6 +217,15 @@ test(`the kept changes are the newest ones, and their count and bytes are exact:
   }
 });
 
+test("writes go on after the count of the kept changes was deleted, although it then falls below zero", async (t) => {
+  const { client, commit } = await startBoth(t, createMemoryDisk({ changesMax: 10, changesBytesMax: 10_000 }));
+  await commit({ appends: Array.from({ length: 8 }, () => Buffer.alloc(1_000)) });
+  await client.del(keyOf(SETS.changesKept));
+  // The eleventh deletes the eight large ones, which are no longer counted.
+  for (let i = 0; i < 12; i++) await commit({ appends: [Buffer.alloc(1)] });
+  assert.equal(await client.get(keyOf(SETS.changesKept)), "4 -7988");
+});
+
 test("the counter stays exact beyond 32 bits", async (t) => {
   const { client, commit, storage } = await startBoth(t);
   for (const counter of [2 ** 31 - 2, 2 ** 31 - 1, 2 ** 53 - 2]) {

@@ -145,7 +145,8 @@ for transaction = 1, transactions do
       dropFromLeaves(batch, stateDrops, appends)
     end
     for i = appends, following - 1 do
-      if not keptCount then keptCount, keptBytes = string.match(kept or '0 0', '(%d+) (%d+)') end
+      -- Either can be negative if `keptKey` was deleted while the stream had changes.
+      if not keptCount then keptCount, keptBytes = string.match(kept or '0 0', '(%S+) (%S+)') end
       keptCount, keptBytes = keptCount + 1, keptBytes + #batch[i]
       -- The oldest changes are deleted while there are too many or too many bytes. The XADD does that, because a Redis user that was set
       -- up for an older build may use no other command for it.
