@@ -2,7 +2,7 @@
  * Counters and histograms that are cheap to update. prom-client validates and hashes the labels of every measurement, and a write takes
  * dozens of them. Here each series is a few plain numbers, which the registry reads when it is scraped.
  */
-import { Counter, type Histogram, type Registry } from "prom-client";
+import { Counter, Gauge, Histogram, type Registry } from "prom-client";
 
 export type Labels = Readonly<Record<string, string>>;
 export type MetricConfig = { readonly name: string; readonly help: string; readonly labelNames: readonly string[] };
@@ -34,7 +34,7 @@ export function createCounter(registry: Registry, config: MetricConfig): Recorde
 
 /** @param bounds the upper bounds of the buckets, ascending and without +Inf */
 export function createHistogram(registry: Registry, config: MetricConfig, bounds: readonly number[]): Recorder {
-  const { name, help, labelNames } = config;
+  const { name, labelNames } = config;
   const { all, find } = createSeries(labelNames, bounds.length + 1);
   const samplesOf = ({ labels, counts, sum }: Series) => {
     let count = 0;
@@ -44,9 +44,15 @@ export function createHistogram(registry: Registry, config: MetricConfig, bounds
     });
     return [...buckets, { metricName: `${name}_sum`, labels, value: sum }, { metricName: `${name}_count`, labels, value: count }];
   };
-  // prom-client's Histogram takes only single values, so this is a custom collector. The registry needs only its name and `get`.
-  const get = async () => ({ name, help, type: "histogram", aggregator: "sum", values: all.flatMap(samplesOf) });
-  registry.registerMetric({ name, labelNames, get } as unknown as Histogram);
+  // prom-client's Histogram takes only single values, and the registry bypasses its `get`. So a Gauge exports the samples, under the
+  // heading of an empty Histogram.
+  const empty = new Histogram({ ...config, registers: [] });
+  class Exporter extends Gauge {
+    override async get() {
+      return { ...(await empty.get()), values: all.flatMap(samplesOf) };
+    }
+  }
+  new Exporter({ ...config, registers: [registry] });
   return (labels, value) => {
     const series = find(labels);
     if (series === null) return false;

@@ -35,6 +35,10 @@ for (const labelSets of cases) {
         assert.equal(await ours.metrics(), await theirs.metrics());
       }
     }
+    // The console's figures read the samples as objects.
+    const samples = async (registry: Registry) =>
+      (await (registry.getSingleMetric("h_seconds") as Histogram).get()).values.map((one) => [one.metricName, one.labels, one.value]);
+    assert.deepEqual(await samples(ours), await samples(theirs));
   });
 }
 
