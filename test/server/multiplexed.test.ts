@@ -115,6 +115,8 @@ describe("refused", () => {
       { says: /^the body must be the value; to delete the key, use DELETE/, one: { ...put("a"), body: null } },
       { says: /^the body must be a string/, one: { method: "PUT", path: "/v1/kv/a" } },
       { says: /^this server is in another cluster/, one: put("a", { "Epoxy-Cluster": "restored" }), status: 421 },
+      { says: /^requests\[8\] must be one of/, one: { ...put("a"), method: ["PUT"] } },
+      { says: /^requests\[9\] must be one of/, one: { ...put("a"), method: { toString: 1 } } },
     ];
     const lines = linesOf(await app.inject(post([...wrong.map(({ one }) => one), put("right")])));
     for (const [at, { says, status = 400 }] of wrong.entries()) {
