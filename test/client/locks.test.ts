@@ -1,11 +1,12 @@
 /** The guarantees for holders and waiters of locks, with the real client and routes over three replicas, in virtual time. */
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
+import { type ChildProcess, execFile } from "node:child_process";
 import { describe, type TestContext, test } from "node:test";
 import type { Client, ClientOptions, Holding, LossReason, RequestError } from "../../epoxy-client/src/client.ts";
 import type { Key } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { eventually } from "../support/api.ts";
 import { virtualClient } from "../support/clients.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
@@ -86,10 +87,15 @@ describe("a holder", () => {
       import { createClient } from ${JSON.stringify(new URL("../../epoxy-client/src/client.ts", import.meta.url).href)};
       const client = createClient({ endpoints: ["${proxy.url}"], token: "${adminToken}", timeoutMs: 60000 });
       for (let i = 0; i < 10; i++) await client.elect("office-" + i, "paris", { ttlMs: 3600000 });
-      await new Promise((resolve) => setTimeout(resolve, 1500));`;
+      for await (const _ of process.stdin);`;
     const args = ["--import", "tsx", "--input-type=module", "-e", program];
-    assert.equal(await new Promise((resolve) => execFile(process.execPath, args, { timeout: 120_000 }, resolve)), null);
-    assert.ok(proxy.seen.some((request) => request.includes("read=local")));
+    let child: ChildProcess | undefined;
+    const ended = new Promise((resolve) => {
+      child = execFile(process.execPath, args, { timeout: 240_000 }, resolve);
+    });
+    await eventually("the holder polls its locks", 120_000, () => proxy.seen.some((request) => request.includes("read=local")));
+    child?.stdin?.end();
+    assert.equal(await ended, null);
     assert.ok(!proxy.seen.some((request) => request.includes("/v1/watch")));
   });
 });

@@ -56,17 +56,15 @@ test("a server that stops closes its connections, and the balancer's stop closes
     socket.on("error", () => undefined);
     socket.write("x");
     await once(socket, "data");
-    return once(socket, "close");
+    return { closed: new Promise((resolve) => socket.once("close", resolve)) };
   };
-  const first = held();
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  const first = await held();
   server.end();
-  await first;
+  await first.closed;
   await echo(t, a, "a");
-  const second = held();
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  const second = await held();
   balancer.close();
-  await second;
+  await second.closed;
 });
 
 test("a port that is taken is an error that names it", async (t) => {
