@@ -2,7 +2,7 @@
  * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that a gain of 1 % shows on any machine. One process
  * runs the routes, the replicas and the peer streams of three datacenters on a virtual clock, under cachegrind. Their Redis is counted
  * apart. The kernel, workers, the optimizing compiler and major garbage collections are not counted. It needs valgrind.
- *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), batch (a key among 500) and read; default all
+ *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and batch (a key among 500); default all
  *   --scale X       multiplies the number of requests; default 1
  *   --json          prints the counts as JSON
  *   --profile DIR   runs without valgrind, and writes a CPU profile of each workload to this folder

@@ -17,7 +17,7 @@ test("every workload runs through three datacenters in lockstep, and leaves a pr
 
 test("an unknown workload and a scale out of range are refused", async () => {
   for (const [option, text] of [
-    ["--only=writes", /no workload "writes"; there are crowd, write, batch, read/],
+    ["--only=writes", /no workload "writes"; there are crowd, write, read, batch/],
     ["--scale=0", /--scale must be a number above 0/],
   ] as const) {
     const { code, output } = await runNode(["bench/instructions.ts", option]);

@@ -63,8 +63,8 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   await send([firstRequest]);
   const lastQuarter = warmUp.splice(0, warmUp.length / 4);
   await send(warmUp);
-  // Dead buffers would force a major collection during the count. It discards some optimized code, so the warm-up goes on after it.
-  globalThis.gc?.();
+  // The dead buffers of batches would force a major collection during the count. It discards optimized code, so batches come last.
+  if (workload.name === "batch") globalThis.gc?.();
   await send(lastQuarter);
   const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
   await (plan.profiles === null ? counted(measure) : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
