@@ -1,6 +1,6 @@
 /** docs/reference.md names every route, command and message, and no other. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Command } from "commander";
 import { buildProgram } from "../../cli/program.ts";
@@ -79,11 +79,11 @@ test("every command", () => {
 });
 
 test("every message between datacenters", () => {
-  const schema = textOf("protocol/wire/v1.bare");
-  const kinds = ["Request", "Reply"].flatMap((union) => {
-    const body = new RegExp(`^type ${union} union \\{([^}]*)\\}`, "m").exec(schema)?.[1] ?? "";
-    return [...body.matchAll(/(\w+) = \d+/g)].map(([, kind]) => kind as string);
-  });
+  const files = readdirSync(new URL("../../protocol/wire", import.meta.url)).filter((name) => name.endsWith(".bare"));
+  const schemas = files.map((name) => textOf(`protocol/wire/${name}`)).join("\n");
+  // Later formats add their messages in the unions MoreRequest and MoreReply.
+  const unions = [...schemas.matchAll(/^type (?:More)?(?:Request|Reply) union \{([^}]*)\}/gm)];
+  const kinds = unions.flatMap(([, body = ""]) => [...body.matchAll(/(\w+) = \d+/g)].map(([, kind]) => kind as string));
   const inTables = new Set(documented("Between datacenters", /`([A-Z]\w+)`/g));
   assert.deepEqual([...inTables].filter((name) => name !== "POST").sort(), kinds.sort());
 });
