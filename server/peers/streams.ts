@@ -80,6 +80,10 @@ export function createStreams(deps: StreamDeps): Streams {
 
   async function begin(sender: RequestHeader): Promise<void> {
     isOpening = true;
+    const timeout = new AbortController();
+    const cancelTimeout = clock.after(OPENING_MS, () =>
+      timeout.abort(new DOMException("The operation was aborted due to timeout", "TimeoutError")),
+    );
     try {
       const keys = secrets.now();
       const signed = signPeerRequest({ secrets: keys, path: STREAM_PATH, sender, wallMs: clock.wallMs(), body: new Uint8Array() });
@@ -88,8 +92,9 @@ export function createStreams(deps: StreamDeps): Streams {
         path: `${basePath}${STREAM_PATH}`,
         headers: { ...signed, [VERSIONS_HEADER]: SUPPORTED_VERSIONS.join(",") },
         protocol: STREAM_PROTOCOL,
-        signal: AbortSignal.timeout(OPENING_MS),
+        signal: timeout.signal,
       });
+      cancelTimeout();
       const version = commonVersion(headers);
       const [secret] = keys;
       const key = secret === undefined ? null : streamKey(secret, `${signed["epoxy-signature"]}`, `${headers[NONCE_HEADER]}`, version);
@@ -110,6 +115,7 @@ export function createStreams(deps: StreamDeps): Streams {
       warning?.failedToOpen(reasonOf(error));
       backOff();
     } finally {
+      cancelTimeout();
       isOpening = false;
     }
   }
