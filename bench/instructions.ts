@@ -79,7 +79,6 @@ async function run(scope: Scope, chosen: readonly Workload[], profiles: string |
   await serve(child, async (control) => {
     if (control.kind === "flush") return relay.flush(control.bytesWritten);
     counts.push({ servers: serversCounter.takeCount(), redis: await redis.count() });
-    if (counts.length % 2 === 0) console.error(`  ${chosen[counts.length / 2 - 1]?.name} is done`);
   });
   return counts;
 }

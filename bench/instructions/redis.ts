@@ -18,8 +18,19 @@ export type CountedRedis = {
 };
 
 const POLL_MS = 20;
-/** The timer of Redis runs by the real clock, so it runs as rarely as it can. A sync is the kernel's work, which is not counted. */
-const overrides = ["--hz", "1", "--dynamic-hz", "no", "--appendfsync", "no", "--auto-aof-rewrite-percentage", "0"];
+/** A sync is the kernel's work, which is not counted. */
+const overrides = [
+  "--hz",
+  "1",
+  "--dynamic-hz",
+  "no",
+  "--enable-debug-command",
+  "yes",
+  "--appendfsync",
+  "no",
+  "--auto-aof-rewrite-percentage",
+  "0",
+];
 
 export async function startRedis(scope: Scope, folder: string, counter: Counter): Promise<CountedRedis> {
   const program = findRedis();
@@ -34,18 +45,23 @@ export async function startRedis(scope: Scope, folder: string, counter: Counter)
     if (child.exitCode !== null) throw new CommandError(`${program} ended with exit code ${child.exitCode} as it started`);
     await sleep(POLL_MS);
   }
-  const operator = new Redis({ path });
+  // The socket's file exists a moment before Redis listens on it. ioredis retries until then.
+  const operator = new Redis({ path }).on("error", () => undefined);
   scope.defer(() => operator.disconnect());
-  await operator.ping();
+  // The periodic jobs of Redis run by the real clock, so their share would depend on the machine's speed.
+  const pauseCron = (isPaused: boolean): Promise<unknown> => operator.call("DEBUG", "PAUSE-CRON", Number(isPaused));
+  await pauseCron(true);
   // BGSAVE forks, and without a data directory the fork ends at once. The open AOF is not affected.
   rmSync(data, { recursive: true });
   return {
     path,
     async count() {
       await operator.bgsave();
-      // Redis notices the end of the fork once a second.
+      // One of these jobs notices the end of the fork.
+      await pauseCron(false);
       do await sleep(1_100);
       while ((await operator.info("persistence")).includes("rdb_bgsave_in_progress:1"));
+      await pauseCron(true);
       return counter.takeCount();
     },
   };

@@ -16,6 +16,8 @@ export type Lockstep = {
   /** Lets this much virtual time pass, at the end of this turn of the event loop. */
   spend(ms: number): void;
   setBusyShare(share: number): void;
+  /** Time stands still until this is called, because the start of a server waits for real timers and threads. */
+  startClock(): void;
 };
 
 type Timer = { readonly atMs: number; readonly run: () => void };
@@ -31,6 +33,8 @@ export function startLockstep(): Lockstep {
   const sockets: Socket[] = [];
   const bytesWritten = new Array<number>(DATACENTERS).fill(0);
   let [nowMs, untilMs, nextTimerMs, idleTurns, busyShare] = [0, 0, 0, 0, 0];
+
+  let isRunning = false;
 
   function after(ms: number, run: () => void): () => void {
     // A real timer is set and cancelled too, since that is a part of the cost.
@@ -77,7 +81,7 @@ export function startLockstep(): Lockstep {
   function turn(): void {
     setImmediate(turn);
     idleTurns = flushStores() || untilMs > nowMs ? 0 : idleTurns + 1;
-    if (idleTurns >= IDLE_TURNS && timers.size > 0) [untilMs, idleTurns] = [Math.max(nowMs, nextTimerMs), 0];
+    if (isRunning && idleTurns >= IDLE_TURNS && timers.size > 0) [untilMs, idleTurns] = [Math.max(nowMs, nextTimerMs), 0];
     nowMs = untilMs;
     if (nowMs >= nextTimerMs) runTimers();
   }
@@ -102,6 +106,9 @@ export function startLockstep(): Lockstep {
     },
     spend(ms) {
       untilMs += ms;
+    },
+    startClock() {
+      [isRunning, idleTurns] = [true, 0];
     },
     setBusyShare(share) {
       busyShare = share;

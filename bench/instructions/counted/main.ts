@@ -69,10 +69,14 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
   const measure = (): Promise<void> => withoutOptimizing(() => send(measured));
   await (plan.profiles === null ? counted(measure) : profiled(join(plan.profiles, `${workload.name}.cpuprofile`), measure));
   for (const client of clients) client.close();
+  console.error(`  ${workload.name} ended at ${lockstep.clock.monotonicMs().toFixed(1)} ms of virtual time`);
 }
 
 const datacenters: Datacenter[] = [];
 for (let index = 0; index < DATACENTERS; index++) datacenters.push(await startDatacenter(plan, lockstep, index));
+// The first request of a process waits for the compilation of its HTTP parser.
+for (const { replica, peerUrl } of datacenters) await replica.healthCheck(peerUrl);
+lockstep.startClock();
 await formCluster(lockstep.clock, datacenters);
 for (const workload of plan.workloads) await runWorkload(datacenters, workload);
 process.exit(0);
