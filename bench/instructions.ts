@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that a gain of 1 % shows on any machine. One process
+ * `npm run bench -- instructions`: counts the instructions of a fixed workload, so that small gains show even on a busy machine. One process
  * runs the routes, the replicas and the peer streams of three datacenters on a virtual clock, under cachegrind. Their Redis is counted
  * apart. The kernel, workers, the optimizing compiler and major garbage collections are not counted. It needs valgrind.
  *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and batch (a key among 500); default all
