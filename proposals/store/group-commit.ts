@@ -96,11 +96,6 @@ export function createCommitter({
   function applyOutcome(taken: readonly Queued[], outcome: BatchOutcome): void {
     counter = Math.max(counter, outcome.counter);
     transactions += taken.length;
-    if (outcome.failed.every(({ length }) => length === 0)) {
-      for (const one of taken) confirm(cache, one.attempt);
-      for (const one of taken) one.resolve(null);
-      return;
-    }
     /** The failed attempts, each with its reads that were out of date. */
     const failures = new Map<Queued, readonly Touched[]>();
     for (const [i, one] of taken.entries()) {
@@ -112,7 +107,7 @@ export function createCommitter({
       const lost = failed.flatMap((at) => one.attempt.reads[at] ?? []);
       failures.set(one, lost);
     }
-    undo(failures);
+    if (failures.size > 0) undo(failures);
     for (const one of taken) one.resolve(failures.get(one) ?? null);
   }
 
