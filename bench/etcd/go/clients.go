@@ -26,8 +26,8 @@ type client interface {
 func connect(store, endpoint string) (client, error) {
 	switch store {
 	case "etcd":
-		library, err := connectEtcd(endpoint)
-		return etcdClient{library}, err
+		etcd, err := connectEtcd(endpoint)
+		return etcdClient{etcd}, err
 	case "epoxy":
 		return epoxyClient{endpoint, &http.Transport{DisableCompression: true}}, nil
 	}
@@ -39,15 +39,15 @@ func connectEtcd(endpoint string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), MaxUnaryRetries: 1})
 }
 
-type etcdClient struct{ library *clientv3.Client }
+type etcdClient struct{ etcd *clientv3.Client }
 
 func (c etcdClient) write(ctx context.Context, key string) error {
-	_, err := c.library.Put(ctx, key, value)
+	_, err := c.etcd.Put(ctx, key, value)
 	return err
 }
 
 func (c etcdClient) read(ctx context.Context, key string) error {
-	response, err := c.library.Get(ctx, key)
+	response, err := c.etcd.Get(ctx, key)
 	if err == nil && len(response.Kvs) == 0 {
 		return fmt.Errorf("the key %s is absent", key)
 	}
@@ -59,11 +59,11 @@ func (c etcdClient) batch(ctx context.Context, keys []string) error {
 	for i, key := range keys {
 		puts[i] = clientv3.OpPut(key, value)
 	}
-	_, err := c.library.Txn(ctx).Then(puts...).Commit()
+	_, err := c.etcd.Txn(ctx).Then(puts...).Commit()
 	return err
 }
 
-func (c etcdClient) close() { c.library.Close() }
+func (c etcdClient) close() { c.etcd.Close() }
 
 type epoxyClient struct {
 	endpoint  string

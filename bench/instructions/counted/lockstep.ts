@@ -16,7 +16,7 @@ export type Lockstep = {
   /** Lets this much virtual time pass, at the end of this turn of the event loop. */
   spend(ms: number): void;
   setBusyShare(share: number): void;
-  /** Time stands still until this is called, because the start of a server waits for real timers and threads. */
+  /** The clock is paused until this is called, because the start of a server waits for real timers and threads. */
   startClock(): void;
 };
 
