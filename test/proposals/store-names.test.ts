@@ -135,22 +135,22 @@ test(`names are moved while they change, by processes that end and a Redis that 
   let store = await open("first");
   for (let i = 0; i < 50; i++) await change(store, model, rng, true);
   await compare(store, model, rng);
-  let steps = 0;
-  for (; await store.moveNames(200); steps++) {
+  for (let step = 0; step < 8; step++) {
+    // How many names still wait depends on the seed, and on whether the interrupted steps took effect.
+    while (!(await store.moveNames(200))) await change(store, model, rng, true);
     await change(store, model, rng, rng.chance(0.5));
     await compare(store, model, rng);
-    if (rng.chance(0.3)) {
+    if (step % 3 === 0) {
       // The step may be complete or not begun when Redis ends, and its process never learns which.
       const cut = store.moveNames(200).catch(() => false);
       await redis.kill();
       await cut;
       await store.close();
       await redis.restart();
-      store = await open(`after ${steps}`);
+      store = await open(`after ${step}`);
       await compare(store, model, rng);
     }
   }
-  assert.ok(steps > 3, `${steps} steps`);
   // What each older build reads before it writes: it would look for no name in a leaf.
   const client = new Redis(redis.url);
   await assert.rejects(client.get(Buffer.from("t\xe9st:s:turn", "latin1")), /WRONGTYPE/);
