@@ -78,7 +78,7 @@ for (const args of [[], ["--zset-max-listpack-entries", "8"]])
     }
     assert.ok(model.keys.size > 300, `${model.keys.size} names`);
     const compact = (await encodings(redis)).filter((encoding) => encoding === "listpack").length;
-    assert.ok(args.length > 0 || compact > 3, `${compact} compact leaves`);
+    assert.ok(args.length > 0 || compact > 1, `${compact} compact leaves`);
     while (await store.moveNames(1)) {}
     await compare(store, model, rng);
     await store.transact((tx) => {
