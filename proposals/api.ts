@@ -162,12 +162,20 @@ export type Replica = {
   /** A page of the keys that exist, in byte order. The first one begins after `after`: null. @throws EpoxyError as `read` */
   list(input: ListInput): Promise<ListPage>;
   /**
-   * Read barrier. Resolves once every write to keys with this prefix that any datacenter has acknowledged is executed here, and therefore
-   * in the change stream.
+   * A local read that includes every write acknowledged anywhere more than `maxAgeMs` ago. Null if the store is not known to be that fresh.
    *
-   * @throws EpoxyError as `read`
+   * @throws EpoxyError notReady
    */
-  awaitWrites(prefix: string, timeoutMs: number): Promise<void>;
+  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number): Promise<KeyState | null>;
+  /** The same for a page of a list. */
+  listIfFresh(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<ListPage | null>;
+  /**
+   * Runs a read barrier at least once a second, and calls the listener after each that completes. Every write that was acknowledged
+   * anywhere before `beganMs` (monotonic) is then executed here, and therefore in the change stream.
+   *
+   * @returns a function that unsubscribes
+   */
+  onBarrier(listener: (beganMs: number) => void): () => void;
   /**
    * Makes this replica's change stream include previous values for the next day.
    *

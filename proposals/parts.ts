@@ -24,7 +24,10 @@ import { createResync, type Resync } from "./membership/resync.ts";
 import { handleLocally } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
 import { createReadIndexBatcher } from "./read/batch.ts";
+import { type BoundedReader, createBoundedReader } from "./read/bounded.ts";
+import { awaitAllWrites } from "./read/list.ts";
 import { createOptimisticCache } from "./read/optimistic-cache.ts";
+import { createPeriodicBarrier, type PeriodicBarrier } from "./read/periodic-barrier.ts";
 import { createReader, type Reader } from "./read/read.ts";
 import { queryReadIndex } from "./read/read-index.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
@@ -44,6 +47,8 @@ export type Parts = {
   readonly ctx: Context;
   readonly propose: Propose;
   readonly reader: Reader;
+  readonly barriers: PeriodicBarrier;
+  readonly boundedReader: BoundedReader;
   readonly leases: Leases;
   readonly closedHours: ClosedHours;
   readonly timestamps: Timestamps;
@@ -89,12 +94,15 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const leaseAdmission = createLeaseAdmission(ctx, { cluster, keyCounts });
   const propose = createProposer(ctx, { batcher: buildWriteBatcher(ctx), timestamps, leaseAdmission });
   const reader = buildReader(ctx, propose);
+  const barriers = createPeriodicBarrier({ ...ctx, awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs) });
   const leases = buildLeases(ctx, { cluster, keyCounts, propose });
 
   return {
     ctx,
     propose,
     reader,
+    barriers,
+    boundedReader: createBoundedReader(ctx, barriers),
     leases,
     closedHours,
     timestamps,

@@ -150,8 +150,10 @@ export type Peers = {
 export type Clock = {
   /** The monotonic clock, in milliseconds. Used for every timeout. */
   monotonicMs(): number;
-  /** The wall clock. Only for timestamps: no decision that safety depends on reads it. */
+  /** The wall clock. For timestamps, and for noticing a suspension. It may be set to any time, and no promise depends on it. */
   wallMs(): number;
+  /** The time since the machine booted. Unlike the monotonic clock, it counts the time in which the machine was suspended. */
+  uptimeMs(): number;
   /** Calls `run` after `ms`. Returns a function that cancels this. */
   after(ms: number, run: () => void): () => void;
   /** Resolves after `ms`, or as soon as `signal` is aborted; never rejects. `sleepBy` makes it from `after`. */

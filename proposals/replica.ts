@@ -31,7 +31,7 @@ import { coordinatorOf, expect, reportStatus } from "./membership/report-status.
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
-import { awaitWrites, list } from "./read/list.ts";
+import { list } from "./read/list.ts";
 import { assignIncarnation, markUnverified } from "./recovery/storage-check.ts";
 import { farBehind, highestKnown, lagBehind, lagOf } from "./sync/catch-up.ts";
 import { within } from "./timers.ts";
@@ -41,7 +41,7 @@ export type ReplicaOptions = ProcessOptions & {
   readonly loops: "all" | "sync";
 };
 
-type ClientMethods = Pick<Replica, "propose" | "read" | "list" | "awaitWrites" | "keepPrevious"> & Parts["leases"]["api"];
+type ClientMethods = Pick<Replica, "propose" | "read" | "list" | "readIfFresh" | "listIfFresh" | "keepPrevious"> & Parts["leases"]["api"];
 
 export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
   const parts = createParts(ports, options);
@@ -52,10 +52,11 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
       propose: parts.propose,
       read: reader.read,
       list: (input) => list(ctx, reader, input),
-      awaitWrites: (prefix, timeoutMs) => awaitWrites(ctx, prefix, timeoutMs),
+      ...parts.boundedReader,
       keepPrevious: () => keepPrevious(ctx),
       ...parts.leases.api,
     }),
+    onBarrier: parts.barriers.subscribe,
     time: parts.timestamps.forResponses,
     handle: (envelope) => handleEnvelope(ctx, parts.syncer, envelope),
     refusal: (sender) => refusalOf(ctx, sender),

@@ -24,6 +24,8 @@ export const fixedLimits = Object.freeze({
   votersMax: 9,
   membersMax: 32,
   listEntriesMax: 1000,
+  /** The largest staleness bound of a read. */
+  maxAgeMsMax: 3_600_000,
   /** How far a ballot's counter may be above the highest one seen. */
   ballotJumpMax: 2 ** 32,
   depsExplicitMax: 100_000,

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { Clock, Random } from "../proposals/ports.ts";
 import { sleepBy } from "../proposals/timers.ts";
@@ -13,6 +14,7 @@ function after(ms: number, run: () => void): () => void {
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
+  uptimeMs: () => uptime() * 1_000,
   after,
   sleep: sleepBy(after),
   busyShare: createBusyShare(),

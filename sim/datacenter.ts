@@ -182,6 +182,7 @@ function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: 
   return {
     monotonicMs: () => startMs + datacenter.rate * (awakeMs(datacenter, schedule.nowMs()) + world.passedMs),
     wallMs: () => Math.max(0, Math.floor(WALL_START_MS + schedule.nowMs() + world.passedMs + datacenter.wallSkewMs)),
+    uptimeMs: () => startMs + datacenter.rate * (schedule.nowMs() + world.passedMs),
     after,
     sleep: sleepBy(after),
     busyShare: () => busyShare,

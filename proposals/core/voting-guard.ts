@@ -17,6 +17,8 @@ export type VotingGuard = {
   readonly unsafeStore: string | null;
   /** Corrupt records that are not repaired yet, by their names in the store. */
   readonly corruptRecords: ReadonlyMap<string, RecordRef | null>;
+  /** Counts the reasons for a suspension that were ever recorded, so that one that has already ended can be noticed. */
+  readonly suspensions: number;
   /** Why this replica must not vote. Null if it may. */
   suspension(): string | null;
   /** Describes the corrupt records and the remedy. Null if there are none. */
@@ -33,6 +35,7 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
     unverifiedStorage: notYetVerified(database),
     unsafeStore: null,
     corruptRecords,
+    suspensions: 0,
     suspension() {
       if (identity.removed) return "this replica was removed from the cluster; its id is never used again";
       return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage;
@@ -43,11 +46,16 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
     },
     setUnverifiedStorage(reason) {
       guard.unverifiedStorage = reason;
+      if (reason !== null) guard.suspensions++;
     },
     setUnsafeStore(reason) {
       guard.unsafeStore = reason;
+      if (reason !== null) guard.suspensions++;
     },
-    markCorrupt: (name, ref) => void corruptRecords.set(name, ref),
+    markCorrupt(name, ref) {
+      corruptRecords.set(name, ref);
+      guard.suspensions++;
+    },
     markRepaired: (name) => void corruptRecords.delete(name),
   };
   return guard;

@@ -16,9 +16,10 @@ export async function list(ctx: Context, reader: Reader, input: ListInput): Prom
   return page;
 }
 
-export async function awaitWrites(ctx: Context, prefix: string, timeoutMs: number): Promise<void> {
+/** The read barrier for all keys. @throws EpoxyError noQuorum, notReady */
+export async function awaitAllWrites(ctx: Context, timeoutMs: number): Promise<void> {
   const wait = async (deadlineMs: number) => {
-    await waitForWrites(ctx, prefix, deadlineMs);
+    await waitForWrites(ctx, "", deadlineMs);
     return true;
   };
   await readOrdered(ctx, timeoutMs, wait);
@@ -42,7 +43,7 @@ async function listOrdered(ctx: Context, reader: Reader, input: ListInput, deadl
 }
 
 /** Skips empty pages, which clients may mistake for the end. Returns one only after very many tombstones, or if the timeout is short. */
-async function readFilledPage(ctx: Context, input: ListInput): Promise<ListPage> {
+export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read">): Promise<ListPage> {
   const endMs = ctx.clock.monotonicMs() + Math.min(ctx.limits.listEmptyMs, input.timeoutMs / 4);
   let page = await readPage(ctx, input);
   for (let empty = 1; empty < ctx.limits.listEmptyMax && ctx.clock.monotonicMs() < endMs; empty++) {
@@ -56,7 +57,7 @@ async function readFilledPage(ctx: Context, input: ListInput): Promise<ListPage>
  * A page ends at `limit` entries and folders, or at limits.pageBytesMax, but has at least one. It also ends after limits.listNamesMax
  * names, even without an entry, because thousands of consecutive keys may be tombstones.
  */
-async function readPage(ctx: Context, { prefix, after, limit, delimiter }: ListInput): Promise<ListPage> {
+async function readPage(ctx: Context, { prefix, after, limit, delimiter }: Omit<ListInput, "read">): Promise<ListPage> {
   const entries: KeyEntry[] = [];
   const folders: Key[] = [];
   let bytes = 0;

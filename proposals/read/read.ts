@@ -45,12 +45,14 @@ async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode,
     timeoutMs,
     mode === "local" ? readLocal(ctx, key) : readOptimistic(ctx, parts.optimisticCache, key),
   );
-  if (state === null)
-    throw new EpoxyError(
-      "notReady",
-      `this datacenter's store${mode === "local" ? "" : ", or another datacenter,"} did not respond in time`,
-    );
-  return state;
+  if (state !== null) return state;
+  throw mode === "local"
+    ? storeTimeout()
+    : new EpoxyError("notReady", "this datacenter's store, or another datacenter, did not respond in time");
+}
+
+export function storeTimeout(): EpoxyError {
+  return new EpoxyError("notReady", "this datacenter's store did not respond in time");
 }
 
 /** The value as executed here. @throws EpoxyError notReady during a snapshot transfer, when an absent key may just not have arrived */
@@ -114,8 +116,7 @@ async function orStoreError<T>({ clock, store }: Context, deadlineMs: number, re
     throw new EpoxyError("noQuorum", "the read could not be completed in time; local reads still work");
   } catch (error) {
     const isLate = error instanceof EpoxyError && error.code === "noQuorum" && clock.monotonicMs() >= deadlineMs;
-    if (isLate && (await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null)
-      throw new EpoxyError("notReady", "this datacenter's store did not respond in time");
+    if (isLate && (await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null) throw storeTimeout();
     throw error;
   }
 }

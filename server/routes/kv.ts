@@ -5,7 +5,7 @@ import { Type } from "typebox";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Command, Expectation, Key, LeaseId } from "../../protocol/types.ts";
+import type { Command, Expectation, Key, KeyState, LeaseId } from "../../protocol/types.ts";
 import type { Guard } from "../access/guards.ts";
 import { checkPermission } from "../access/tokens.ts";
 import type { Admission, Cost } from "../http/admission.ts";
@@ -18,6 +18,7 @@ import { idempotencyKeyOf, leaseOf, timeoutOf, wantsJson } from "../http/request
 import { traceOf } from "../telemetry/trace.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { resultsOf, writeOf } from "./commands.ts";
+import { MaxAgeMs, maxAgeOfQuery, readBounded, SERVED_HEADER, type Served } from "./max-age.ts";
 import { costOf, READ_MODES, readModeOf } from "./read-mode.ts";
 import { firstInstance } from "./repeated.ts";
 import { PutHeaders, ReadHeaders, responses, ValueBody, WriteHeaders, WriteResponse } from "./schemas.ts";
@@ -65,9 +66,9 @@ export async function addKvRoutes(app: FastifyInstance, deps: AppDeps, admission
   });
 }
 
-/** A quick guess from the end of the URL. `admission.run` gets the exact cost later. */
+/** A quick guess from the URL. `admission.run` gets the exact cost later. */
 function costOfRead(url: string): Cost {
-  return url.endsWith("read=local") ? "cheap" : "shared";
+  return url.endsWith("read=local") || url.includes("?maxAgeMs=") ? "cheap" : "shared";
 }
 
 function addReadRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
@@ -75,31 +76,61 @@ function addReadRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
     tags: ["kv"],
     summary: "Read one key",
     params: KeyOfUrl,
-    querystring: Type.Object({ read: Type.Optional(Type.Union(READ_MODES.map((mode) => Type.Literal(mode)))) }),
+    querystring: Type.Object({
+      read: Type.Optional(Type.Union(READ_MODES.map((mode) => Type.Literal(mode)))),
+      maxAgeMs: Type.Optional(MaxAgeMs),
+    }),
     headers: ReadHeaders,
     produces: ["application/octet-stream", "application/json"],
   };
   app.get(ONE_KEY_ROUTE, { config: { scope: "read", checksKeys: true, cost: costOfRead }, schema }, async (request, reply) => {
-    const { status, entry } = await readKey(deps, admission, request);
+    const { status, entry, read } = await readKey(deps, admission, request, (served) => reply.header(SERVED_HEADER, served));
     const { value, version } = entry;
     reply.code(status).header("etag", `"${version}"`).header("vary", "accept");
     if (status === 304) return reply.send();
-    if (wantsJson(request.headers.accept)) return entryToJson(entry);
+    if (wantsJson(request.headers.accept)) return keyResponseOf(entry, read);
     // A browser must not show a stored value as a page of this site.
     reply.header("x-content-type-options", "nosniff").type("application/octet-stream");
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   });
 }
 
-/** Status 304: the client has this value already. @throws EpoxyError notFound, preconditionFailed, and what `Replica.read` throws */
-export async function readKey({ replica }: AppDeps, admission: Admission, { originalUrl, headers, permissions }: RouteRequest) {
+/**
+ * Status 304: the client has this value already.
+ *
+ * @param onServed is told how a read with `maxAgeMs` was served, also if the key is absent
+ * @throws EpoxyError notFound, preconditionFailed, and what `Replica.read` throws
+ */
+export async function readKey(deps: AppDeps, admission: Admission, request: RouteRequest, onServed?: (read: Served) => void) {
+  const { originalUrl, headers, permissions } = request;
   const key = keyOfUrl(originalUrl);
   checkPermission(permissions, "read", key);
-  const mode = readModeOf(parseQuery(originalUrl, ["read"]).read, "query.read");
-  const timeoutMs = timeoutOf(headers);
-  const { value, version, lease } = await admission.run(() => replica.read(key, mode, timeoutMs), { cost: costOf(mode) });
-  if (value === null) throw new EpoxyError("notFound", "there is no such key", { version });
-  return { status: statusOfRead(headers, version), entry: { key, value, version, lease } };
+  const { result, read } = await readState(deps, admission, key, request);
+  if (read !== undefined) onServed?.(read);
+  const { value, version, lease } = result;
+  if (value === null) throw new EpoxyError("notFound", "there is no such key", read === undefined ? { version } : { version, read });
+  return { status: statusOfRead(headers, version), entry: { key, value, version, lease }, read };
+}
+
+export function keyResponseOf(entry: Parameters<typeof entryToJson>[0], read: Served | undefined) {
+  return read === undefined ? entryToJson(entry) : Object.assign(entryToJson(entry), { read });
+}
+
+async function readState(
+  deps: AppDeps,
+  admission: Admission,
+  key: Key,
+  { originalUrl, headers }: RouteRequest,
+): Promise<{ readonly result: KeyState; readonly read?: Served }> {
+  const { replica } = deps;
+  const query = parseQuery(originalUrl, ["read", "maxAgeMs"]);
+  const [mode, maxAgeMs, timeoutMs] = [readModeOf(query.read, "query.read"), maxAgeOfQuery(query), timeoutOf(headers)];
+  if (maxAgeMs === null) return { result: await admission.run(() => replica.read(key, mode, timeoutMs), { cost: costOf(mode) }) };
+  return readBounded(deps, admission, {
+    timeoutMs,
+    local: (leftMs) => replica.readIfFresh(key, maxAgeMs, leftMs),
+    linearizable: (leftMs) => replica.read(key, "linearizable", leftMs),
+  });
 }
 
 function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {

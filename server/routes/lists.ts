@@ -1,7 +1,7 @@
 /** Routes for all keys with a prefix: a page of them, their number, and their deletion. */
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
-import type { ListInput } from "../../proposals/api.ts";
+import type { ListInput, ListPage } from "../../proposals/api.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { checkPermission } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
@@ -9,10 +9,11 @@ import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, entryToJson, expected, keyToJson, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { addDeletePrefixRoute } from "./delete-prefix.ts";
+import { MaxAgeMs, maxAgeOfQuery, readBounded, type Served } from "./max-age.ts";
 import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./pages.ts";
 import { ListResponse, responses, TimeoutHeaders } from "./schemas.ts";
 
-const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "delimiter", "keysOnly", "countOnly"] as const;
+const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "maxAgeMs", "delimiter", "keysOnly", "countOnly"] as const;
 const LIST_MODES = ["local", "linearizable"] as const;
 
 const flag = (description: string) => Type.Optional(Type.Boolean({ default: false, description }));
@@ -22,7 +23,7 @@ export function addListRoutes(app: FastifyInstance, deps: AppDeps, admission: Ad
   addDeletePrefixRoute(app, deps, admission);
 }
 
-function addListRoute(app: FastifyInstance, { replica }: AppDeps, admission: Admission): void {
+function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const querystring = Type.Object({
     prefix: Type.Optional(Type.String()),
     ...pageParameters,
@@ -32,6 +33,7 @@ function addListRoute(app: FastifyInstance, { replica }: AppDeps, admission: Adm
         { default: "local", description: "linearizable: the page has every write that was acknowledged, anywhere, before the request." },
       ),
     ),
+    maxAgeMs: Type.Optional(MaxAgeMs),
     delimiter: Type.Optional(
       Type.String({ description: "Lists one level: keys with it after the prefix are not in `entries`, but their folders in `folders`." }),
     ),
@@ -40,13 +42,14 @@ function addListRoute(app: FastifyInstance, { replica }: AppDeps, admission: Adm
   });
   const schema = {
     tags: ["kv"],
-    summary: "List the keys with a prefix in byte order, from this replica's state unless `read` is linearizable",
+    summary: "List the keys with a prefix in byte order, from this replica's state unless `read` or `maxAgeMs` demands more",
     querystring,
     headers: TimeoutHeaders,
     response: responses({ 200: ListResponse }),
   };
   app.get("/v1/kv", { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify }, async (request) => {
-    const { limit, cursor, read = "local", ...query } = parseQuery(request.originalUrl, LIST_PARAMETERS);
+    const query = parseQuery(request.originalUrl, LIST_PARAMETERS);
+    const { limit, cursor, read = "local" } = query;
     const [keysOnly, countOnly] = [booleanOf(query.keysOnly, "query.keysOnly"), booleanOf(query.countOnly, "query.countOnly")];
     const mode = LIST_MODES.find((known) => known === read);
     if (mode === undefined) throw expected("query.read", `one of ${LIST_MODES.join(", ")}`);
@@ -60,10 +63,25 @@ function addListRoute(app: FastifyInstance, { replica }: AppDeps, admission: Adm
       read: mode,
       timeoutMs: timeoutOf(request.headers),
     };
-    const found = await (mode === "local" ? replica.list(input) : admission.run(() => replica.list(input)));
+    const { result: found, read: served } = await readPage(deps, admission, input, maxAgeOfQuery(query));
     const next = cursorOf(found.next);
-    if (countOnly) return { count: found.entries.length + found.folders.length, cursor: next };
+    if (countOnly) return { count: found.entries.length + found.folders.length, cursor: next, read: served };
     const entries = found.entries.map((entry) => (keysOnly ? { ...entryToJson(entry), value: undefined } : entryToJson(entry)));
-    return { entries, ...(input.delimiter === "" ? {} : { folders: found.folders.map(keyToJson) }), cursor: next };
+    return { entries, ...(input.delimiter === "" ? {} : { folders: found.folders.map(keyToJson) }), cursor: next, read: served };
+  });
+}
+
+async function readPage(
+  deps: AppDeps,
+  admission: Admission,
+  input: ListInput,
+  maxAgeMs: number | null,
+): Promise<{ readonly result: ListPage; readonly read?: Served }> {
+  const { replica } = deps;
+  if (maxAgeMs === null) return { result: await (input.read === "local" ? replica.list(input) : admission.run(() => replica.list(input))) };
+  return readBounded(deps, admission, {
+    timeoutMs: input.timeoutMs,
+    local: (timeoutMs) => replica.listIfFresh({ ...input, timeoutMs }, maxAgeMs),
+    linearizable: (timeoutMs) => replica.list({ ...input, read: "linearizable", timeoutMs }),
   });
 }

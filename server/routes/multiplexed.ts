@@ -12,10 +12,10 @@ import { checkCluster } from "../http/cluster-check.ts";
 import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { createErrorMapper, errorBody, retryAfterOf } from "../http/errors.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
-import { entryToJson, expected, parseQuery, presentValueFromJson } from "../http/json.ts";
+import { expected, parseQuery, presentValueFromJson } from "../http/json.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
-import { readKey, writeKey } from "./kv.ts";
+import { keyResponseOf, readKey, writeKey } from "./kv.ts";
 import { propose } from "./proposals.ts";
 import { readKeys } from "./reads.ts";
 import { MultiplexedBody, MultiplexedHeaders, MultiplexedResponse } from "./schemas.ts";
@@ -105,8 +105,8 @@ function isRead(method: string, route: string): boolean {
 function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
   const ok = (body: unknown): RouteResponse => ({ status: 200, body });
   const readOne = async (request: RouteRequest) => {
-    const { status, entry } = await readKey(deps, admission, request);
-    return status === 200 ? ok(entryToJson(entry)) : { status, body: null };
+    const { status, entry, read } = await readKey(deps, admission, request);
+    return status === 200 ? ok(keyResponseOf(entry, read)) : { status, body: null };
   };
   const put = (request: RouteRequest) => writeKey(deps, admission, request, writtenValue(request.body));
   return [

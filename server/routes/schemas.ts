@@ -2,6 +2,7 @@
 import { type TSchema, Type } from "typebox";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../protocol/parse-member.ts";
+import { MaxAgeMs } from "./max-age.ts";
 import { READ_MODES } from "./read-mode.ts";
 
 const closed = { additionalProperties: false } as const;
@@ -80,16 +81,24 @@ export const ReadsBody = Type.Object(
   {
     keys: Type.Array(JsonBytes, { minItems: 1, maxItems: fixedLimits.commandsMax }),
     read: Type.Optional(Type.Union(READ_MODES.map((mode) => Type.Literal(mode)))),
+    maxAgeMs: Type.Optional(MaxAgeMs),
   },
   closed,
 );
+const served = {
+  read: Type.Optional(
+    Type.Union([Type.Literal("local"), Type.Literal("linearizable")], { description: "How a read with `maxAgeMs` was served." }),
+  ),
+};
 export const ReadsResponse = Type.Object({
+  ...served,
   entries: Type.Array(EntryResponse, {
     description: "In the order of the requested keys. Each key is read on its own, so two entries may be from different moments.",
   }),
 });
 const ListedEntry = Type.Object({ ...EntryResponse.properties, value: Type.Optional(JsonValue) });
 export const ListResponse = Type.Object({
+  ...served,
   entries: Type.Optional(Type.Array(ListedEntry)),
   folders: Type.Optional(Type.Array(JsonBytes, { description: "Each ends with the delimiter. As a prefix, it lists the next level." })),
   count: Type.Optional(Type.Integer()),

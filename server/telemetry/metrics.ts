@@ -27,6 +27,11 @@ export const METRICS = {
     labels: ["path"],
     buckets: SECONDS,
   },
+  epoxy_bounded_reads_total: {
+    type: "counter",
+    help: "Keys and pages that were read with maxAgeMs, by how they were served.",
+    labels: ["read"],
+  },
   epoxy_batch_entries: { type: "histogram", help: "Number of client requests that share one instance.", labels: [], buckets: COUNTS },
   epoxy_commit_seconds: {
     type: "histogram",

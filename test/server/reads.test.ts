@@ -100,7 +100,7 @@ describe("refused, and nothing read", () => {
     {
       name: "an unknown field",
       body: { keys: ["a"], raed: "local" },
-      says: /^the body has a field that is not known: "raed" \(did you mean read\?\); known: keys, read$/,
+      says: /^the body has a field that is not known: "raed" \(did you mean read\?\); known: keys, read, maxAgeMs$/,
     },
     { name: "the mode in the query", body: { keys: ["a"] }, query: "?read=local", says: /known: none/ },
     { name: "a wrong timeout", body: { keys: ["a"] }, headers: { "epoxy-timeout-ms": "0" }, says: /Epoxy-Timeout-Ms/ },

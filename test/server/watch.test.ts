@@ -90,14 +90,13 @@ test("exactly one key, and not those that begin with it", async (t) => {
 test("on request the stream reports its staleness, after the changes before that were sent", async (t) => {
   const replica = fakeReplica();
   const { store, watch } = await serve(t, { replica });
-  let finish = () => {};
   // Every write that was acknowledged anywhere before the ReadIndex request arrives while the stream is open.
-  const awaitWrites = t.mock.fn(() => new Promise<void>((resolve) => (finish = resolve)));
-  Object.assign(replica, { awaitWrites });
+  const onBarrier = t.mock.fn(() => () => {});
+  Object.assign(replica, { onBarrier });
   const [withProgress, other] = [await watch("?progress=true"), await watch("")];
-  await until("the voters are queried", () => awaitWrites.mock.callCount() === 1);
+  await until("the voters are queried", () => onBarrier.mock.callCount() === 1);
   store.push(change(value("a", "1", 1)));
-  finish();
+  onBarrier.mock.calls[0].arguments[0](0);
   const [first, second] = await withProgress.take(2);
   assert.deepEqual([first?.event, second?.event, second?.id], ["put", "progress", "i:0-1"]);
   const { ageMs } = (second?.data ?? {}) as { ageMs?: number };

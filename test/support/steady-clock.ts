@@ -35,4 +35,11 @@ function after(ms: number, run: () => void, keepAlive: "lives" | "mayEnd" = "liv
 }
 
 /** It never reports a busy CPU, so a server sheds no load because of other tests. */
-export const steadyClock = { monotonicMs, wallMs: () => Date.now(), after, sleep: sleepBy(after), busyShare: () => 0 } satisfies Clock;
+export const steadyClock = {
+  monotonicMs,
+  uptimeMs: monotonicMs,
+  wallMs: () => Date.now(),
+  after,
+  sleep: sleepBy(after),
+  busyShare: () => 0,
+} satisfies Clock;

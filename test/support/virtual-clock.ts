@@ -34,6 +34,7 @@ function after(ms: number, callback: () => void): () => void {
 
 export const virtualClock: Clock = {
   monotonicMs: schedule.nowMs,
+  uptimeMs: schedule.nowMs,
   wallMs: () => WALL_START_MS + Math.floor(schedule.nowMs()),
   after,
   sleep: sleepBy(after),

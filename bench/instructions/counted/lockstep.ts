@@ -91,6 +91,7 @@ export function startLockstep(): Lockstep {
     clock: {
       monotonicMs: () => nowMs,
       wallMs: () => START_WALL_MS + Math.floor(nowMs),
+      uptimeMs: () => nowMs,
       after,
       sleep: sleepBy(after),
       busyShare: () => busyShare,

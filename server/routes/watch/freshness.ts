@@ -1,8 +1,8 @@
-/** Bounds the staleness of watches that request progress events. One periodic read barrier serves all of them. */
+/** Bounds the staleness of watches that request progress events, by the position of the change stream after each read barrier. */
 import type { AppDeps } from "../../http/app-deps.ts";
 
-const EVERY_MS = 1_000;
-const TIMEOUT_MS = 5_000;
+/** Barriers are more frequent while reads with a bounded age need that. Watches get about one progress event a second. */
+const APART_MS_MIN = 900;
 
 /** The changes up to `position` include every write that was acknowledged before `requestedMs`, by this process's clock. */
 export type Mark = { readonly position: number; readonly requestedMs: number };
@@ -13,30 +13,27 @@ export type Freshness = {
   follow(): () => void;
 };
 
-export function createFreshness({ replica, store, clock }: Pick<AppDeps, "replica" | "store" | "clock">): Freshness {
+export function createFreshness({ replica, store }: Pick<AppDeps, "replica" | "store">): Freshness {
   let followers = 0;
-  let isRunning = false;
+  let unsubscribe = (): void => {};
   let latest: Mark | null = null;
-  const run = async () => {
-    isRunning = true;
-    while (followers > 0) {
-      const requestedMs = clock.monotonicMs();
-      try {
-        await replica.awaitWrites("", TIMEOUT_MS);
-        latest = { position: numberOf(await store.lastChange()), requestedMs };
-      } catch {
-        // Without a quorum there is no new mark, and the followers see how old the last one is.
-      }
-      await clock.sleep(EVERY_MS);
+  let lastRequestedMs = Number.NEGATIVE_INFINITY;
+  const onBarrier = async (requestedMs: number): Promise<void> => {
+    if (requestedMs - lastRequestedMs < APART_MS_MIN) return;
+    lastRequestedMs = requestedMs;
+    try {
+      latest = { position: numberOf(await store.lastChange()), requestedMs };
+    } catch {
+      // Without the store there is no new mark, and the followers see how old the last one is.
     }
-    isRunning = false;
   };
   return {
     mark: () => latest,
     follow() {
-      followers++;
-      if (!isRunning) void run();
-      return () => void followers--;
+      if (followers++ === 0) unsubscribe = replica.onBarrier(onBarrier);
+      return () => {
+        if (--followers === 0) unsubscribe();
+      };
     },
   };
 }

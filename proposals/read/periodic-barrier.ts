@@ -1,0 +1,106 @@
+/**
+ * Runs the read barrier for all keys periodically, so that this process knows how stale its store can be (PROPOSAL 61c). One loop serves
+ * reads with a bounded age and watches with progress events, and runs only while there are any.
+ */
+import type { Epoch } from "../../protocol/types.ts";
+import type { Context } from "../core/context.ts";
+import type { Clock } from "../ports.ts";
+
+/** The time between the starts of two barriers is a number of ticks. Watches use the longest period. */
+const TICK_MS = 100;
+const PERIOD_TICKS_MAX = 10;
+/** Most of a bound is left for the barrier's own duration, which is at least one round trip. */
+const BARRIERS_PER_BOUND = 5;
+/** The loop keeps its period for this long after the last read that needed it. */
+const DEMAND_MS = 30_000;
+/** Barriers overlap, since one can take longer than the period. */
+const IN_FLIGHT_MAX = 4;
+const TIMEOUT_MS = 5_000;
+/** A time service may slew a clock by a twelfth. */
+const DRIFT_MARGIN = 1.2;
+
+/** A completed barrier: the store has every write that was acknowledged before it began. */
+export type Barrier = {
+  readonly began: ClockReadings;
+  readonly epoch: Epoch;
+  /** `VotingGuard.suspensions` when it began. */
+  readonly suspensions: number;
+};
+type ClockReadings = { readonly monotonicMs: number; readonly wallMs: number; readonly uptimeMs: number };
+
+export type PeriodicBarrier = {
+  /** The newest barrier, if it began less than `maxAgeMs` ago. Keeps the loop running at a period that suits this bound. */
+  youngerThan(maxAgeMs: number): Barrier | null;
+  /** Reports the monotonic start time of each barrier that completes, and keeps the loop running. @returns a function that unsubscribes */
+  subscribe(listener: (beganMs: number) => void): () => void;
+};
+
+type Dependencies = Pick<Context, "clock" | "identity" | "votingGuard" | "stop" | "fatal"> & {
+  /** PROPOSAL 61b for the empty prefix. */
+  readonly awaitAllWrites: (timeoutMs: number) => Promise<void>;
+};
+
+export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fatal, awaitAllWrites }: Dependencies): PeriodicBarrier {
+  const listeners = new Set<(beganMs: number) => void>();
+  let demand = { periodTicks: PERIOD_TICKS_MAX, untilMs: Number.NEGATIVE_INFINITY };
+  let newest: Barrier | null = null;
+  let inFlight = 0;
+  let isRunning = false;
+
+  const hasDemand = (): boolean => clock.monotonicMs() < demand.untilMs;
+
+  async function runBarrier(): Promise<void> {
+    const epoch = identity.replica?.epoch;
+    if (epoch === undefined) return;
+    const barrier: Barrier = { began: readClocks(clock), epoch, suspensions: votingGuard.suspensions };
+    inFlight++;
+    try {
+      await awaitAllWrites(TIMEOUT_MS);
+    } finally {
+      inFlight--;
+    }
+    if (newest !== null && newest.began.monotonicMs > barrier.began.monotonicMs) return;
+    newest = barrier;
+    for (const listener of listeners) listener(barrier.began.monotonicMs);
+  }
+
+  async function loop(): Promise<void> {
+    isRunning = true;
+    for (let ticks = PERIOD_TICKS_MAX; (hasDemand() || listeners.size > 0) && !stop.signal.aborted; ticks++) {
+      if (ticks >= (hasDemand() ? demand.periodTicks : PERIOD_TICKS_MAX) && inFlight < IN_FLIGHT_MAX) {
+        ticks = 0;
+        // A barrier fails without a quorum. The previous one then grows old, which is all that readers need to know.
+        runBarrier().catch(fatal);
+      }
+      await clock.sleep(TICK_MS, stop.signal);
+    }
+    isRunning = false;
+  }
+
+  return {
+    youngerThan(maxAgeMs) {
+      const periodTicks = Math.min(Math.floor(maxAgeMs / BARRIERS_PER_BOUND / TICK_MS), PERIOD_TICKS_MAX);
+      // Barriers could hardly ever meet a bound below one tick.
+      if (maxAgeMs >= TICK_MS && (periodTicks <= demand.periodTicks || !hasDemand())) {
+        demand = { periodTicks, untilMs: clock.monotonicMs() + DEMAND_MS };
+        if (!isRunning) void loop();
+      }
+      return newest !== null && ageOf(newest, clock) < maxAgeMs ? newest : null;
+    },
+    subscribe(listener) {
+      listeners.add(listener);
+      if (!isRunning) void loop();
+      return () => void listeners.delete(listener);
+    },
+  };
+}
+
+function readClocks(clock: Clock): ClockReadings {
+  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), uptimeMs: clock.uptimeMs() };
+}
+
+/** An upper bound. The monotonic clock stops while the machine is suspended, and the wall clock may be set back. */
+function ageOf({ began }: Barrier, clock: Clock): number {
+  const now = readClocks(clock);
+  return DRIFT_MARGIN * Math.max(now.monotonicMs - began.monotonicMs, now.wallMs - began.wallMs, now.uptimeMs - began.uptimeMs);
+}
