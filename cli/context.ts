@@ -161,6 +161,11 @@ export function numberOf(name: string, text: string, min: number, max: number): 
   return value;
 }
 
+/** The option `--max-age`, in the client's form. @throws UsageError */
+export function maxAgeOf({ maxAge }: { readonly maxAge?: string }): number | undefined {
+  return maxAge === undefined ? undefined : Math.round(numberOf("--max-age", maxAge, 0, 3_600) * 1_000);
+}
+
 export function checkUrl(text: string): string {
   const full = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`;
   if (!URL.canParse(full) || !/^https?:$/.test(new URL(full).protocol))

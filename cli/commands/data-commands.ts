@@ -10,6 +10,11 @@ function withKey(command: Command): Command {
 /** The help of `--base64` for commands that take a prefix and show keys. */
 const keysInBase64 = "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
 
+function maxAgeOption(): Option {
+  const help = "include every write that is older than this; the read is local if the datacenter is that fresh";
+  return new Option("--max-age <seconds>", help).conflicts("read");
+}
+
 /** Without `--prefix`, `get` needs a key and takes none of the options of a list. */
 function checkGet(get: Command): void {
   const { prefix, keysOnly, countOnly, limit, read } = get.opts();
@@ -44,13 +49,14 @@ function registerSingleKeyCommands(program: Command): void {
     .addOption(
       new Option("--read <mode>", "how fresh the value must be (default: linearizable)").choices(["linearizable", "local", "optimistic"]),
     )
+    .addOption(maxAgeOption())
     .option("--prefix", "list every key that begins with <key>, as `epoxy list --read linearizable` does")
     .option("--keys-only", "with --prefix: list only the keys")
     .option("--count-only", "with --prefix: print only the number of keys")
     .option("--limit <n>", "with --prefix: list at most this many keys")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
+      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get greeting --max-age 0.5\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
     )
     .hook("preAction", checkGet)
     .action(async (...all) => {
@@ -105,6 +111,7 @@ function registerManyKeyCommands(program: Command): void {
         "linearizable",
       ]),
     )
+    .addOption(maxAgeOption())
     .option("--delimiter <text>", "list one level, with the folders that end with this text")
     .option("--keys-only", "list only the keys, without values (--json keeps the values)")
     .option("--count-only", "print only the number of keys, at most --limit")

@@ -1,7 +1,7 @@
 import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { ReadMode } from "../../epoxy-client/src/types.ts";
-import { keyOf, withClient } from "../context.ts";
+import { keyOf, maxAgeOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { absence, json, note, show, write } from "../output.ts";
@@ -12,11 +12,11 @@ function print(value: WireBytes): void {
   else write(show(value).replace(/\n?$/, "\n"));
 }
 
-export const get = withClient<{ readonly read?: ReadMode; readonly base64?: boolean }>(
+export const get = withClient<{ readonly read?: ReadMode; readonly maxAge?: string; readonly base64?: boolean }>(
   async ({ client, options, json: asJson }, [text = ""]) => {
     const key = keyOf(text, options);
     try {
-      const found = await client.get(key, { ...(options.read === undefined ? {} : { read: options.read }), mustExist: true });
+      const found = await client.get(key, { read: options.read, maxAgeMs: maxAgeOf(options), mustExist: true });
       if (asJson) json(found);
       else print(found?.value ?? "");
       return exit.done;

@@ -1,20 +1,21 @@
 import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { KeyResponse } from "../../epoxy-client/src/types.ts";
-import { type Context, integer, keyOf, withClient } from "../context.ts";
+import type { KeyResponse, Served } from "../../epoxy-client/src/types.ts";
+import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit } from "../exit.ts";
 import { drained, inBase64, inJson, json, line, note, showShort, table, write } from "../output.ts";
 
 const pageEntries = 1_000;
 
 type Options = Pick<ListOptions, "read" | "delimiter"> & {
+  readonly maxAge?: string;
   readonly limit?: string;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
   readonly base64?: boolean;
 };
-type Page = { readonly entries: readonly KeyResponse[]; readonly folders?: readonly WireBytes[]; readonly cursor: string | null };
+type Page = Served & { readonly entries: readonly KeyResponse[]; readonly folders?: readonly WireBytes[]; readonly cursor: string | null };
 /** A key, or a folder, which has no version and no value. */
 type Found = Pick<KeyResponse, "key"> & Partial<KeyResponse>;
 
@@ -22,13 +23,13 @@ export const list = withClient<Options>((context, [text]) => listKeys(context, t
 
 /** `epoxy get --prefix`. Like every `get`, it is linearizable by default. */
 export const getPrefix = withClient<Options>((context, [text]) =>
-  listKeys({ ...context, options: { read: "linearizable", ...context.options } }, text),
+  listKeys(context.options.maxAge === undefined ? { ...context, options: { read: "linearizable", ...context.options } } : context, text),
 );
 
 async function listKeys({ client, options, json: isJson }: Context<Options>, text: string | undefined): Promise<ExitCode> {
   const limit = options.limit === undefined ? Number.POSITIVE_INFINITY : integer("--limit", options.limit, { min: 1, max: 1_000_000_000 });
   const { read, delimiter } = options;
-  const query = { prefix: text === undefined ? undefined : keyOf(text, options), read, delimiter };
+  const query = { prefix: text === undefined ? undefined : keyOf(text, options), read, maxAgeMs: maxAgeOf(options), delimiter };
   if (options.countOnly === true) {
     const count = options.limit === undefined ? await client.count(query) : await countUpTo(client, query, limit);
     if (isJson) json({ count });
@@ -68,21 +69,23 @@ export async function* pagesOf(client: Client, query: ListOptions, limit = Numbe
 
 /**
  * Prints one JSON document for all pages, in the form of a page of the API. It is written page by page, because all pages may not fit into
- * memory.
+ * memory. With `--max-age`, `read` is "local" only if every page was.
  */
 async function printJson(pages: AsyncIterable<Page>): Promise<void> {
   let before = '{"entries":[';
   let cursor: string | null = null;
   let folders: WireBytes[] | undefined;
+  let read: Served["read"];
   for await (const page of pages) {
     const entries = page.entries.map((entry) => inJson(entry));
     if (entries.length > 0) write(`${before}${entries.join(",")}`);
     if (entries.length > 0) before = ",";
     if (page.folders !== undefined) folders = [...(folders ?? []), ...page.folders];
     cursor = page.cursor;
+    if (read !== "linearizable") read = page.read;
     await drained();
   }
-  const end = `${folders === undefined ? "" : `"folders":${inJson(folders)},`}"cursor":${JSON.stringify(cursor)}}`;
+  const end = `${folders === undefined ? "" : `"folders":${inJson(folders)},`}${JSON.stringify({ cursor, read }).slice(1)}`;
   line(`${before === "," ? "" : before}],${end}`);
 }
 

@@ -14,6 +14,7 @@ export type { Holding, LockHandle } from "./holdings.ts";
 export type { Condition, ReadOptions } from "./keys.ts";
 export type { Lease, LeaseHandle, LeaseOptions, LossReason } from "./leases.ts";
 export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
+export type { MaxAgeOption } from "./max-age.ts";
 export type { Reservation, ReserveOptions } from "./reservations.ts";
 export type * from "./types.ts";
 export type { Change, UpdateOptions, UpdateResponse } from "./update.ts";

@@ -19,11 +19,12 @@ import {
   writeNames,
 } from "./commands.ts";
 import { NothingHappened } from "./errors.ts";
+import { type MaxAgeOption, markedLinearizable, maxAgeOf, withFallback } from "./max-age.ts";
 import { checkOptions, type Names, reportNoCondition } from "./options.ts";
 import { type Call, type EndpointResponse, jsonWith, parseFailure } from "./outcome.ts";
-import type { CommandJson, KeyResponse, ProposalResponse, ReadMode, WriteResponse } from "./types.ts";
+import type { CommandJson, KeyResponse, ProposalResponse, ReadMode, Served, WriteResponse } from "./types.ts";
 
-export type ReadOptions = CallOptions & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
+export type ReadOptions = CallOptions & MaxAgeOption & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
 /** `ifVersion`: the version that was read, or null if the key was absent, which means the same as `ifAbsent`. */
 export type Condition = {
   readonly ifAbsent?: boolean | undefined;
@@ -33,15 +34,15 @@ export type Condition = {
 
 /** A key that is absent has a version too: deleting it does not reset the version. */
 type Read = Pick<KeyResponse, "key" | "version" | "lease"> & { readonly value: WireBytes | null };
-export type Found = Read & { readonly endpoint: string };
-export type ReadKeyOptions = CallOptions & { readonly read?: ReadMode | undefined; readonly maxAttempts?: number };
+export type Found = Read & Served & { readonly endpoint: string };
+export type ReadKeyOptions = CallOptions & MaxAgeOption & { readonly read?: ReadMode | undefined; readonly maxAttempts?: number };
 
-const readNames: Names<ReadOptions> = { ...callNames, read: true, mustExist: true };
+const readNames: Names<ReadOptions> = { ...callNames, read: true, maxAgeMs: true, mustExist: true };
 const conditionNames: Names<WriteOptions & Condition> = { ...writeNames, ifAbsent: true, ifExists: true, ifVersion: true };
 const putNames: Names<WriteOptions & Condition & LeaseOption> = { ...conditionNames, lease: true };
 
 const entryOf = jsonWith<Read>("key", "value", "version");
-const entriesOf = jsonWith<{ entries: readonly Read[] }>("entries");
+const entriesOf = jsonWith<Served & { entries: readonly Read[] }>("entries");
 const writtenOf = jsonWith<WriteResponse>("version", "instance");
 
 /** The path of a key, or null if a proxy could change the key in a path. @throws TypeError */
@@ -62,16 +63,17 @@ export function createKeys(invoke: Invoke) {
      * Returns null if the key is absent.
      * @throws NothingHappened `notFound` instead of returning null, if `mustExist` is given
      */
-    async get(key: Bytes | WireBytes, options: ReadOptions = {}): Promise<KeyResponse | null> {
+    async get(key: Bytes | WireBytes, options: ReadOptions = {}): Promise<(KeyResponse & Served) | null> {
       checkOptions("get", options, readNames);
       const { endpoint, value, ...found } = await invoke(
-        reading(key, { timeoutMs: options.timeoutMs, signal: options.signal, read: options.read }),
+        reading(key, { timeoutMs: options.timeoutMs, signal: options.signal, read: options.read, maxAgeMs: options.maxAgeMs }),
       );
       if (value !== null) return Object.assign(found, { value });
       if (options.mustExist !== true) return null;
-      const { version } = found;
-      const error = { code: "notFound", message: "there is no such key", version };
-      throw new NothingHappened({ ...error, status: 404, endpoint, details: { version }, answer: { error } });
+      const { version, read } = found;
+      const details = read === undefined ? { version } : { version, read };
+      const error = { code: "notFound", message: "there is no such key", ...details };
+      throw new NothingHappened({ ...error, status: 404, endpoint, details, answer: { error } });
     },
     /** @throws NothingHappened `preconditionFailed`, with the value of the key, if the condition is not met */
     async put(
@@ -92,7 +94,14 @@ export function createKeys(invoke: Invoke) {
 type ReadRequest = Pick<Call<Found>, "method" | "path" | "headers" | "body" | "take" | "older" | "mayBeAbsent">;
 
 function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
-  const { read, maxAttempts } = options;
+  const maxAgeMs = maxAgeOf(options);
+  if (maxAgeMs === undefined) return readCall(key, options, options.read);
+  return withFallback(readCall(key, options, undefined, maxAgeMs), () => readCall(key, options, "linearizable"));
+}
+
+function readCall(key: Bytes | WireBytes, options: ReadKeyOptions, read: ReadMode | undefined, maxAgeMs?: number): Call<Found> {
+  const { maxAttempts } = options;
+  const query = maxAgeMs !== undefined ? `?maxAgeMs=${maxAgeMs}` : read !== undefined ? `?read=${read}` : "";
   const path = plainPath(key);
   const wire = toWire(key);
   const { timeoutMs, signal } = callOptionsOf(options);
@@ -116,7 +125,7 @@ function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
   };
   const byPath = (at: string): ReadRequest => ({
     method: "GET",
-    path: `${at}${read === undefined ? "" : `?read=${read}`}`,
+    path: `${at}${query}`,
     headers: { accept: "application/json" },
     mayBeAbsent: true,
     take: (response) => keyOf(response, wire),
@@ -126,18 +135,22 @@ function reading(key: Bytes | WireBytes, options: ReadKeyOptions): Call<Found> {
     method: "POST",
     path: "/v1/reads",
     headers: jsonHeaders,
-    body: jsonBody({ keys: [wire], read }).body,
+    body: jsonBody({ keys: [wire], read, maxAgeMs }).body,
     take(response) {
-      const entry = entriesOf(response)?.entries?.[0];
-      return entry === undefined ? undefined : foundAt(response.endpoint, entry);
+      const parsed = entriesOf(response);
+      const entry = parsed?.entries?.[0];
+      return entry === undefined ? undefined : foundAt(response.endpoint, entry, parsed?.read);
     },
-    older: () => call(isDotSegment(wire) ? byProposal(wire) : byPath(`/v1/kv/${percentEncode(key, "a key")}`)),
+    older() {
+      if (!isDotSegment(wire)) return call(byPath(`/v1/kv/${percentEncode(key, "a key")}`));
+      return maxAgeMs === undefined ? call(byProposal(wire)) : markedLinearizable(call(byProposal(wire)));
+    },
   });
 }
 
-/** @param read just parsed, so nothing else refers to it */
-function foundAt(endpoint: string, read: Read): Found {
-  return Object.assign(read, { endpoint });
+/** @param entry just parsed, so nothing else refers to it */
+function foundAt(endpoint: string, entry: Read, read?: Served["read"]): Found {
+  return Object.assign(entry, read === undefined ? { endpoint } : { endpoint, read });
 }
 
 /** URL parsers remove these two from a path, even if they are encoded. */
@@ -148,7 +161,10 @@ function isDotSegment(key: WireBytes): boolean {
 /** undefined: the response is about another key, because a proxy changed the path. */
 function keyOf(response: EndpointResponse, key: WireBytes): Found | undefined {
   const { endpoint } = response;
-  if (response.status === 404) return { key, value: null, version: Number(parseFailure(response).details["version"]), endpoint };
+  if (response.status === 404) {
+    const { version, read } = parseFailure(response).details;
+    return foundAt(endpoint, { key, value: null, version: Number(version) }, read as Served["read"]);
+  }
   const found = entryOf(response);
   return found === undefined || !areSame(found.key ?? key, key) ? undefined : foundAt(endpoint, found);
 }

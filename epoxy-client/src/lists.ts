@@ -2,28 +2,30 @@
 import { type Bytes, queryOf, type WireBytes } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type Invoke } from "./commands.ts";
 import { createDeletePrefix } from "./delete-prefix.ts";
+import { type MaxAgeOption, maxAgeOf, withFallback } from "./max-age.ts";
 import { checkOptions, type Names } from "./options.ts";
-import { jsonWith } from "./outcome.ts";
-import type { KeyResponse, ListResponse } from "./types.ts";
+import { type Call, jsonWith } from "./outcome.ts";
+import type { KeyResponse, ListResponse, Served } from "./types.ts";
 
-export type ListOptions = CallOptions & {
-  readonly prefix?: Bytes | WireBytes | undefined;
-  readonly limit?: number | undefined;
-  /** The cursor of the previous page; null for the first page. */
-  readonly cursor?: string | null | undefined;
-  /**
-   * `local`, the default: what the responding datacenter has executed. `linearizable`: the page has every write that was acknowledged,
-   * anywhere, before the call. That takes one more round trip.
-   */
-  readonly read?: "local" | "linearizable" | undefined;
-  /**
-   * Lists one level of a tree, for example with "/". Keys that have the delimiter after the prefix are not among the entries. `folders` has what
-   * they begin with, up to the delimiter.
-   */
-  readonly delimiter?: string | undefined;
-  /** Leaves the values out. */
-  readonly keysOnly?: boolean | undefined;
-};
+export type ListOptions = CallOptions &
+  MaxAgeOption & {
+    readonly prefix?: Bytes | WireBytes | undefined;
+    readonly limit?: number | undefined;
+    /** The cursor of the previous page; null for the first page. */
+    readonly cursor?: string | null | undefined;
+    /**
+     * `local`, the default: what the responding datacenter has executed. `linearizable`: the page has every write that was acknowledged,
+     * anywhere, before the call. That takes one more round trip.
+     */
+    readonly read?: "local" | "linearizable" | undefined;
+    /**
+     * Lists one level of a tree, for example with "/". Keys that have the delimiter after the prefix are not among the entries. `folders` has what
+     * they begin with, up to the delimiter.
+     */
+    readonly delimiter?: string | undefined;
+    /** Leaves the values out. */
+    readonly keysOnly?: boolean | undefined;
+  };
 export type ListAllOptions = Omit<ListOptions, "limit" | "cursor" | "delimiter">;
 export type CountOptions = Omit<ListOptions, "limit" | "cursor" | "keysOnly">;
 export type { DeletePrefixOptions } from "./delete-prefix.ts";
@@ -34,21 +36,17 @@ export type ListPage<Options extends ListOptions> = Omit<ListResponse, "entries"
   readonly entries: readonly EntryOf<Options>[];
 } & (Options extends { readonly delimiter: string } ? { readonly folders: readonly WireBytes[] } : unknown);
 
-const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, keysOnly: true };
-const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, delimiter: true };
+const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, keysOnly: true };
+const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, delimiter: true };
 const listNames: Names<ListOptions> = { ...countNames, limit: true, cursor: true, keysOnly: true };
 const pageEntries = 1_000;
 
 export function createLists(invoke: Invoke) {
-  const fetchPage = <T extends object>(given: ListOptions, field: keyof T & string, countOnly?: "true"): Promise<T> => {
-    const { prefix, limit, cursor, read, delimiter, keysOnly } = given;
-    const older = { prefix, limit: limit?.toString(), cursor: cursor ?? undefined };
-    // Older servers refuse these, so a call that does without them works there.
-    const newer = { read, delimiter, keysOnly: keysOnly === true ? "true" : undefined, countOnly };
-    const [first] = Object.entries(newer).flatMap(([name, value]) => (value === undefined ? [] : [name]));
-    const path = `/v1/kv?${queryOf({ ...older, ...newer })}`;
-    const needs = read === "linearizable" ? "shared" : "local";
-    return invoke({ method: "GET", path, ...callOptionsOf(given), effect: "read", needs, newer: first, take: jsonWith<T>(field) });
+  const fetchPage = <T extends Served>(given: ListOptions, field: keyof T & string, countOnly?: "true"): Promise<T> => {
+    const maxAgeMs = maxAgeOf(given);
+    if (maxAgeMs === undefined) return invoke(pageCall<T>(given, field, { read: given.read, countOnly }));
+    const bounded = pageCall<T>(given, field, { maxAgeMs: String(maxAgeMs), countOnly });
+    return invoke(withFallback(bounded, () => ({ ...pageCall<T>(given, field, { read: "linearizable", countOnly }), newer: "maxAgeMs" })));
   };
   return {
     /**
@@ -83,4 +81,16 @@ export function createLists(invoke: Invoke) {
   };
 }
 
-type CountResponse = { readonly count: number; readonly cursor: string | null };
+type CountResponse = Served & { readonly count: number; readonly cursor: string | null };
+type PageQuery = Pick<ListOptions, "read"> & { readonly maxAgeMs?: string; readonly countOnly: "true" | undefined };
+
+function pageCall<T extends object>(given: ListOptions, field: keyof T & string, { read, maxAgeMs, countOnly }: PageQuery): Call<T> {
+  const { prefix, limit, cursor, delimiter, keysOnly } = given;
+  const older = { prefix, limit: limit?.toString(), cursor: cursor ?? undefined };
+  // Older servers refuse these, so a call that does without them works there.
+  const newer = { read, delimiter, keysOnly: keysOnly === true ? "true" : undefined, countOnly };
+  const [first] = Object.entries(newer).flatMap(([name, value]) => (value === undefined ? [] : [name]));
+  const path = `/v1/kv?${queryOf({ ...older, maxAgeMs, ...newer })}`;
+  const needs = read === "linearizable" ? "shared" : "local";
+  return { method: "GET", path, ...callOptionsOf(given), effect: "read", needs, newer: first, take: jsonWith<T>(field) };
+}

@@ -21,9 +21,10 @@ export type Call<T> = {
   readonly effect: "read" | "keyed" | "idempotent" | "once";
   /**
    * What a read needs. `local`: only the endpoint's own store, so an endpoint that takes no proposals can serve it. `shared`: other
-   * datacenters too, and an overloaded server refuses it like a write.
+   * datacenters too, and an overloaded server refuses it like a write. `bounded`: usually only the endpoint's own store, but
+   * that must be fresh, which takes a quorum.
    */
-  readonly needs?: "local" | "shared";
+  readonly needs?: "local" | "shared" | "bounded";
   readonly timeoutMs?: number | undefined;
   readonly maxAttempts?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -37,6 +38,8 @@ export type Call<T> = {
   readonly canMultiplex?: boolean;
   /** The same request by another path, for servers and gateways that do not know this path. */
   readonly older?: (() => Call<T>) | undefined;
+  /** An equivalent request for servers that refuse an option of this one. */
+  readonly without?: { readonly option: string; readonly call: () => Call<T> } | undefined;
   /** The option of this call that older servers refuse. Then the error says so. */
   readonly newer?: string | undefined;
 };

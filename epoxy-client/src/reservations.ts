@@ -4,6 +4,7 @@ import { areSame, type Bytes, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type LeaseOption, notApplied, type WriteOptions, writeNames } from "./commands.ts";
 import { RequestError } from "./errors.ts";
 import type { Found, ReadKeyOptions } from "./keys.ts";
+import type { MaxAgeOption } from "./max-age.ts";
 import { checkOptions } from "./options.ts";
 import type { Runtime } from "./runtime.ts";
 import type { Expect, ProposalResponse } from "./types.ts";
@@ -22,10 +23,13 @@ export function createReservations(
   { timeoutDefaultMs, endpoints }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
   runtime: Runtime,
 ) {
-  /** The owner's value, or null if the key is free. The result may be slightly stale, and so miss a new owner or a release. */
-  async function getReservation(key: Bytes | WireBytes, options: CallOptions = {}): Promise<WireBytes | null> {
-    checkOptions("getReservation", options ?? {}, callNames);
-    return (await readKey(key, { ...options, read: "optimistic" })).value;
+  /**
+   * The owner's value, or null if the key is free. The result may be stale, and so miss a new owner or a release. `maxAgeMs` bounds by how
+   * much.
+   */
+  async function getReservation(key: Bytes | WireBytes, options: CallOptions & MaxAgeOption = {}): Promise<WireBytes | null> {
+    checkOptions("getReservation", options ?? {}, { ...callNames, maxAgeMs: true });
+    return (await readKey(key, { ...options, read: options?.maxAgeMs == null ? "optimistic" : undefined })).value;
   }
   return {
     getReservation,

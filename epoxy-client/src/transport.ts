@@ -24,7 +24,7 @@ export type Transport = Ports & {
   readonly requestKeys: RequestKeys;
   /** Unknown outcomes of earlier calls, by the caller's idempotency key. The refusal of a later call says nothing about an earlier one. */
   readonly unsettled: Map<string | undefined, OutcomeUnknown>;
-  /** Paths that an endpoint does not know, and until when to believe that. Its server may be upgraded. */
+  /** Paths and options that an endpoint does not know, and until when to believe that. Its server may be upgraded. */
   readonly unknownPaths: Map<string, number>;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
@@ -57,7 +57,12 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   for (let attempts = 0; attempts < maxAttempts; ) {
     const target = await retryOrder.next();
     if (target === null) break;
-    const outcome = await attemptUnlessBusy(transport, what, { url: target.url, timeoutMs: target.timeoutMs, key });
+    const outcome = await attemptUnlessBusy(
+      transport,
+      what,
+      { url: target.url, timeoutMs: target.timeoutMs, key },
+      reasons.has(target.url),
+    );
     // A request that was not sent does not count as an attempt. It can be sent once the endpoint has responded to others.
     if (outcome === null) {
       if (!reasons.has(target.url)) reasons.set(target.url, tooBusy(target.url));
@@ -123,8 +128,9 @@ function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effec
 }
 
 /** null: not sent, because the endpoint has refused other requests and is still busy. */
-async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T> | null> {
-  const mayBeRefused = what.effect === "keyed" || what.needs === "shared";
+async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target: Attempt, isRetry: boolean): Promise<Outcome<T> | null> {
+  // A server that sheds writes still serves bounded reads from its store, so only their retries are throttled.
+  const mayBeRefused = what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
   const sent = mayBeRefused ? transport.throttles.get(target.url)?.begin() : undefined;
   if (sent === null) return null;
   const outcome = await attempt(transport, what, target);
@@ -133,6 +139,29 @@ async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target:
 }
 
 function attempt<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
+  return what.without === undefined ? sendByKnownPath(transport, what, target) : sendKnownOptions(transport, what, what.without, target);
+}
+
+/** Sends the request without its option if the endpoint refuses that. The refusal of an unknown parameter or field names it. */
+async function sendKnownOptions<T>(
+  transport: Transport,
+  what: Call<T>,
+  without: NonNullable<Call<T>["without"]>,
+  target: Attempt,
+): Promise<Outcome<T>> {
+  const { unknownPaths, runtime } = transport;
+  const place = `${target.url} ${without.option}`;
+  const startMs = runtime.nowMs();
+  if (startMs < (unknownPaths.get(place) ?? 0)) return sendByKnownPath(transport, without.call(), target);
+  const outcome = await sendByKnownPath(transport, what, target);
+  if ("result" in outcome || outcome.status !== 400 || !outcome.message.includes(without.option)) return outcome;
+  const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
+  const second = await sendByKnownPath(transport, without.call(), { ...target, timeoutMs });
+  if ("result" in second) unknownPaths.set(place, startMs + unknownPathMs);
+  return second;
+}
+
+function sendByKnownPath<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
   return what.older === undefined ? send(transport, what, target) : sendWithFallback(transport, what, what.older, target);
 }
 

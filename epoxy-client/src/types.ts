@@ -58,7 +58,9 @@ export type ProposalResponse = {
 export type WriteResponse = { readonly version: number; readonly instance: string };
 /** A key that has a value. `lease`: the id of the lease that it is attached to, if any. */
 export type KeyResponse = { readonly key: WireBytes; readonly value: WireBytes; readonly version: number; readonly lease?: string };
-export type ListResponse = { readonly entries: readonly KeyResponse[]; readonly cursor: string | null };
+/** `read`: how a read with `maxAgeMs` was served. Other reads do not have it. */
+export type Served = { readonly read?: "local" | "linearizable" };
+export type ListResponse = Served & { readonly entries: readonly KeyResponse[]; readonly cursor: string | null };
 
 export type ReadMode = "linearizable" | "local" | "optimistic";
 export type MemberStatus = "joining" | "learning" | "active" | "leaving";
