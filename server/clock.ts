@@ -14,7 +14,8 @@ function after(ms: number, run: () => void): () => void {
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
-  uptimeMs: () => uptime() * 1_000,
+  // macOS derives its uptime from the wall clock in whole seconds, which would only make a short interval look like a second.
+  uptimeMs: process.platform === "darwin" ? () => Date.now() : () => uptime() * 1_000,
   after,
   sleep: sleepBy(after),
   busyShare: createBusyShare(),

@@ -6,9 +6,11 @@ import type { Epoch } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import type { Clock } from "../ports.ts";
 
-/** The time between the starts of two barriers is a number of ticks. Watches use the longest period. */
 const TICK_MS = 100;
+/** Watches use this period. */
 const PERIOD_TICKS_MAX = 10;
+/** The possible times between the starts of two barriers. Each divides the longest, so that watches get one barrier in each second. */
+const PERIODS_TICKS: readonly number[] = [1, 2, 5, PERIOD_TICKS_MAX];
 /** Most of a bound is left for the barrier's own duration, which is at least one round trip. */
 const BARRIERS_PER_BOUND = 5;
 /** The loop keeps its period for this long after the last read that needed it. */
@@ -42,12 +44,18 @@ type Dependencies = Pick<Context, "clock" | "identity" | "votingGuard" | "stop" 
 
 export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fatal, awaitAllWrites }: Dependencies): PeriodicBarrier {
   const listeners = new Set<(beganMs: number) => void>();
-  let demand = { periodTicks: PERIOD_TICKS_MAX, untilMs: Number.NEGATIVE_INFINITY };
+  /** For each period, the monotonic time until which reads need it. */
+  const demandUntilMs = new Map<number, number>();
   let newest: Barrier | null = null;
   let inFlight = 0;
   let isRunning = false;
 
-  const hasDemand = (): boolean => clock.monotonicMs() < demand.untilMs;
+  /** The shortest period that is needed, or null if none is. */
+  function neededPeriod(): number | null {
+    const nowMs = clock.monotonicMs();
+    const forReads = PERIODS_TICKS.find((ticks) => nowMs < (demandUntilMs.get(ticks) ?? nowMs));
+    return forReads ?? (listeners.size > 0 ? PERIOD_TICKS_MAX : null);
+  }
 
   async function runBarrier(): Promise<void> {
     const epoch = identity.replica?.epoch;
@@ -66,8 +74,10 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fata
 
   async function loop(): Promise<void> {
     isRunning = true;
-    for (let ticks = PERIOD_TICKS_MAX; (hasDemand() || listeners.size > 0) && !stop.signal.aborted; ticks++) {
-      if (ticks >= (hasDemand() ? demand.periodTicks : PERIOD_TICKS_MAX) && inFlight < IN_FLIGHT_MAX) {
+    for (let ticks = PERIOD_TICKS_MAX; !stop.signal.aborted; ticks++) {
+      const periodTicks = neededPeriod();
+      if (periodTicks === null) break;
+      if (ticks >= periodTicks && inFlight < IN_FLIGHT_MAX) {
         ticks = 0;
         // A barrier fails without a quorum. The previous one then grows old, which is all that readers need to know.
         runBarrier().catch(fatal);
@@ -79,10 +89,9 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fata
 
   return {
     youngerThan(maxAgeMs) {
-      const periodTicks = Math.min(Math.floor(maxAgeMs / BARRIERS_PER_BOUND / TICK_MS), PERIOD_TICKS_MAX);
       // Barriers could hardly ever meet a bound below one tick.
-      if (maxAgeMs >= TICK_MS && (periodTicks <= demand.periodTicks || !hasDemand())) {
-        demand = { periodTicks, untilMs: clock.monotonicMs() + DEMAND_MS };
+      if (maxAgeMs >= TICK_MS) {
+        demandUntilMs.set(periodFor(maxAgeMs), clock.monotonicMs() + DEMAND_MS);
         if (!isRunning) void loop();
       }
       return newest !== null && ageOf(newest, clock) < maxAgeMs ? newest : null;
@@ -93,6 +102,10 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fata
       return () => void listeners.delete(listener);
     },
   };
+}
+
+function periodFor(maxAgeMs: number): number {
+  return PERIODS_TICKS.findLast((ticks) => ticks * TICK_MS * BARRIERS_PER_BOUND <= maxAgeMs) ?? 1;
 }
 
 function readClocks(clock: Clock): ClockReadings {
