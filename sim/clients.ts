@@ -175,13 +175,13 @@ function nameHour({ world, datacenters }: ClientDeps, rng: Rng, request: ClientR
   return { ...request, idempotencyKey: `${timestampHour(nowMs)}\t${request.idempotencyKey}`, timeFetchedMs: world.schedule.nowMs() };
 }
 
-function drawList(rng: Rng, { keys }: Workload): ClientRequest {
+export function drawList(rng: Rng, { keys }: Workload): Extract<ClientRequest, { kind: "list" }> {
   const after = rng.chance(0.2) ? keyOf(rng.between(1, keys)) : null;
   return { kind: "list", prefix: rng.pick(["k", "c", ""]), after, limit: rng.pick([2, 100]) };
 }
 
 /** A fifth of the keys are hot and get most of the requests. */
-function drawKey(rng: Rng, { keys }: Workload, counter: boolean): Key {
+export function drawKey(rng: Rng, { keys }: Workload, counter: boolean): Key {
   const hot = Math.max(1, Math.floor(keys / 5));
   const number = rng.chance(0.7) ? rng.between(1, hot) : rng.between(1, keys);
   return counter ? (`c${number}` as Key) : keyOf(number);

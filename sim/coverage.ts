@@ -33,6 +33,7 @@ const GROUPS = {
   tombstone: ["day", "purged"],
   backup: ["taken at rest", "taken while keys changed", "restored", "restored with a floor"],
   lease: ["granted", "renewed", "lost", "died", "ended by its holder", "lock taken"],
+  "bounded read": ["key local", "key linearizable", "list local", "list linearizable", "refused", "history checked"],
   reply: ["nack", "frozen", "staleEpoch", "notVoting", "committed", "settled", "refused", "closeNack"],
 } as const;
 type Group = keyof typeof GROUPS;

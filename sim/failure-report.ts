@@ -3,13 +3,14 @@ import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;
 
-export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting }: RunOptions): string {
+export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting, bounded }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
     operations === undefined ? "" : ` --operations ${operations}`,
     narrow === true ? " --narrow" : "",
     leases === true ? " --leases" : "",
     forgetting === true ? " --forgetting" : "",
+    bounded === true ? " --bounded" : "",
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }

@@ -32,6 +32,8 @@ export type Operation = {
   readonly datacenter: number;
   readonly request: ClientRequest;
   readonly startMs: number;
+  /** A local page with a bounded age may have an add without an earlier one, so its counters are not checked as reads. */
+  readonly skipsCounters?: boolean;
   endMs: number | null;
   response: ClientResponse;
 };

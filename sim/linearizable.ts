@@ -1,4 +1,5 @@
 /** Converts the simulator's history for the linearizability checker, and runs it. */
+import { parseCounter } from "../protocol/counter.ts";
 import type { Check, Command, CommandResult, EntryOutcome, Expectation, KeyState } from "../protocol/types.ts";
 import { checkHistory } from "./checker/check-history.ts";
 import * as checker from "./checker/history.ts";
@@ -89,18 +90,22 @@ function keysOf(history: readonly Operation[]): ReadonlySet<string> {
 }
 
 /** A page is a read of each key in its range, also of those that it does not have: PROPOSAL 61b. */
-function readsOfList({ request, response, client, startMs, endMs }: Operation, keys: ReadonlySet<string>): checker.Operation[] {
+function readsOfList(operation: Operation, keys: ReadonlySet<string>): checker.Operation[] {
+  const { request, response, client, startMs, endMs, skipsCounters = false } = operation;
   if (request.kind !== "list" || response.kind !== "listed") return [];
   const { entries, next } = response.page;
   const found = new Map<string, KeyState>(entries.map(({ key, ...state }) => [key, state]));
   const isCovered = (key: string) =>
     key.startsWith(request.prefix) && (request.after === null || key > request.after) && (next === null || key <= next);
-  return [...keys].filter(isCovered).map((key) => {
-    const state = found.get(key);
-    const result = state === undefined ? { value: null } : { value: text(state.value), version: state.version };
-    const times = { startNs: nanoseconds(startMs), endNs: nanoseconds(endMs ?? startMs) };
-    return { client, status: "ok", ...times, op: "get", key, result: { ok: true, ...result } };
-  });
+  const isChecked = (key: string) => !skipsCounters || parseCounter(found.get(key)?.value ?? null) === null;
+  return [...keys]
+    .filter((key) => isCovered(key) && isChecked(key))
+    .map((key) => {
+      const state = found.get(key);
+      const result = state === undefined ? { value: null } : { value: text(state.value), version: state.version };
+      const times = { startNs: nanoseconds(startMs), endNs: nanoseconds(endMs ?? startMs) };
+      return { client, status: "ok", ...times, op: "get", key, result: { ok: true, ...result } };
+    });
 }
 
 /** The operation lasts from its first attempt to its first response. Without a response, its outcome is inferred from storage. */

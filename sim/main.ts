@@ -5,6 +5,7 @@
  *   --trace        prints each run's trace       --narrow        limits bandwidth in every run, not in a quarter
  *   --forgetting   purges tombstones in every run, not in a third
  *   --leases       adds lease holders to every run, not to four in five
+ *   --bounded      adds reads with a bounded age to every run, not to two in five
  */
 import { readOptions } from "../scripts/options.mjs";
 import { addCounts, formatCoverage, reachedInRun } from "./coverage.ts";
@@ -19,6 +20,7 @@ const values = readOptions(import.meta.url, {
   trace: { type: "boolean", default: false },
   narrow: { type: "boolean", default: false },
   leases: { type: "boolean", default: false },
+  bounded: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
 });
 const [count, from] = [Number(values.seeds), Number(values.from)];
@@ -27,6 +29,7 @@ const fixed = {
   operations: values.operations === undefined ? undefined : Number(values.operations),
   narrow: values.narrow || undefined,
   leases: values.leases || undefined,
+  bounded: values.bounded || undefined,
   forgetting: values.forgetting || undefined,
 };
 

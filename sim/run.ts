@@ -3,6 +3,7 @@
 import { thresholds } from "../protocol/quorum.ts";
 import type { Key } from "../protocol/types.ts";
 import { type Backup, startBackups, verifyRestore } from "./backups.ts";
+import { type BoundedRead, startBoundedReads } from "./bounded-reads.ts";
 import { type Clients, startClients, type Workload } from "./clients.ts";
 import { type Cluster, createCluster } from "./cluster.ts";
 import { running, type SimDatacenter } from "./datacenter.ts";
@@ -12,6 +13,7 @@ import { CALM, drawFaultProfile, drawForming } from "./fault-profile.ts";
 import { type Faults, startFaults } from "./faults.ts";
 import type { ClientRequest, Operation } from "./history.ts";
 import { startHolders, TTL_MS_MAX } from "./holders.ts";
+import { verifyBoundedReads } from "./invariants/age-rules.ts";
 import { type OpenSince, overdue, unfinished } from "./invariants/convergence.ts";
 import { leaseLeft } from "./invariants/lease-rules.ts";
 import type { Mirror } from "./invariants/ledger.ts";
@@ -33,6 +35,7 @@ export type RunOptions = {
   readonly narrow?: boolean | undefined;
   readonly leases?: boolean | undefined;
   readonly forgetting?: boolean | undefined;
+  readonly bounded?: boolean | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
 };
@@ -66,6 +69,8 @@ export type Plan = {
   readonly faults: Faults;
   /** The number of lease holders. */
   readonly holders: number;
+  /** Whether there are also reads with a bounded age. */
+  readonly hasBoundedReads: boolean;
 };
 
 /** Longest time under faults. */
@@ -88,6 +93,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const plan = drawPlan(rng, options);
   world.olderShare = rng.fork("builds").pick([0, 0, 0, 0.4]);
   const history: Operation[] = [];
+  const boundedReads: BoundedRead[] = [];
   const observer = createObserver(world);
   const cluster = createCluster(world, { replicas, ...plan, watch: observer });
 
@@ -103,7 +109,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   });
   const upgrade = planUpgrade(world, plan.workload.purgesTombstones);
   try {
-    const backup = await runUntil(world, scenario({ world, cluster, observer, plan, history, upgrade }));
+    const backup = await runUntil(world, scenario({ world, cluster, observer, plan, history, boundedReads, upgrade }));
     if (backup !== null && world.violation === null) await verifyRestore(world, backup);
   } catch (error) {
     onRejection(error);
@@ -114,6 +120,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   if (world.violation === null) verifyVersions(world, history);
   const verdict = world.violation === null ? verifyHistory(history, observer.ledger, !plan.workload.purgesTombstones) : null;
   if (verdict?.kind === "violation") violate(world, "I14", verdict.reason);
+  if (verdict?.kind === "ok") verifyBoundedReads(observer.ledger, history, boundedReads, !plan.workload.purgesTombstones);
   const { violation } = world;
   return {
     seed,
@@ -146,6 +153,7 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const holderRng = all.fork("plan of holders");
   return {
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
+    hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
     servers: rng.chance(0.25) ? 2 : 1,
     worker: rng.chance(0.2),
     encodes: rng.chance(0.1),
@@ -177,11 +185,12 @@ type Scenario = {
   readonly observer: Observer;
   readonly plan: Plan;
   readonly history: Operation[];
+  readonly boundedReads: BoundedRead[];
   readonly upgrade: Upgrade;
 };
 
 /** @returns the last backup that was taken */
-async function scenario({ world, cluster, observer, plan, history, upgrade }: Scenario): Promise<Backup | null> {
+async function scenario({ world, cluster, observer, plan, history, boundedReads, upgrade }: Scenario): Promise<Backup | null> {
   cluster.faultProfile = drawForming(world.rng.fork("forming"));
   if (!(await cluster.form())) {
     violate(world, "I19", "the cluster did not form");
@@ -197,6 +206,9 @@ async function scenario({ world, cluster, observer, plan, history, upgrade }: Sc
   const days = plan.workload.purgesTombstones
     ? startDays({ world, datacenters: () => cluster.datacenters, ledger: observer.ledger, clients })
     : null;
+  const stopReaders = plan.hasBoundedReads
+    ? startBoundedReads({ world, datacenters: () => cluster.datacenters, workload: plan.workload, reads: boundedReads })
+    : null;
   const lastBackup = startBackups(world, observer.ledger);
   const endMs = world.schedule.nowMs() + FAULTY_MS;
   while (!clients.isDone() && world.violation === null && world.schedule.nowMs() < endMs) {
@@ -206,6 +218,7 @@ async function scenario({ world, cluster, observer, plan, history, upgrade }: Sc
   }
   clients.stop();
   days?.stop();
+  stopReaders?.();
   killHolders();
   cluster.faultProfile = CALM;
   injector.stop();

@@ -23,12 +23,12 @@ describe("fresh seeds", { concurrency: SHARDS }, () => {
 });
 
 test("no clock is skewed while a server still takes its datacenter for the only voter", async () => {
-  const { violation } = await runSeed({ seed: 66_000_148, replicas: 3, operations: 30, leases: true, forgetting: true });
+  const { violation } = await runSeed({ seed: 66_000_148, replicas: 3, operations: 30, leases: true, forgetting: true, bounded: false });
   assert.equal(violation, null);
 });
 
 test("a dead holder does not retry its lease grant", async () => {
-  const { violation } = await runSeed({ seed: 68_003_746, replicas: 3, operations: 30, leases: true });
+  const { violation } = await runSeed({ seed: 68_003_746, replicas: 3, operations: 30, leases: true, bounded: false });
   assert.equal(violation, null);
 });
 

@@ -9,7 +9,16 @@ test("the real client, routes and replicas keep their promises under faults", as
   const tally = createTally();
   for (let seed = 1; seed <= 8; seed++)
     assert.equal((await runStackSeed(seed, tally.count)).violation, null, `npm run stack -- --seeds 1 --from ${seed} --trace`);
-  for (const what of ["history: ok", "burst: fail", "burst: info", "deletePrefix: ok", "lock: handover", "cache: checked", "fault: pause"])
+  for (const what of [
+    "history: ok",
+    "burst: fail",
+    "burst: info",
+    "deletePrefix: ok",
+    "lock: handover",
+    "cache: checked",
+    "bounded get: local",
+    "fault: pause",
+  ])
     assert.ok(tally.of(what) > 0, `no run had "${what}"`);
 });
 

@@ -4,6 +4,7 @@ import type { Rng } from "../../sim/random.ts";
 import { injectFaults } from "./faults.ts";
 import type { Stack } from "./stack.ts";
 import { backups, checkRestored } from "./workload/backups.ts";
+import { boundedReads } from "./workload/bounded-reads.ts";
 import { history } from "./workload/history.ts";
 import { createHoldings, type Holdings } from "./workload/holdings.ts";
 import { leases } from "./workload/leases.ts";
@@ -81,6 +82,7 @@ export async function runRound(
     contenders: contenders(holdings, lock),
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),
+    boundedReads,
   };
   const stop = new AbortController();
   const running = Object.entries(actors).map(([name, actor]) => {
