@@ -1,3 +1,4 @@
+import { boundedReads } from "./bounded-reads.ts";
 import { keys } from "./keys.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
@@ -13,6 +14,7 @@ export const mutants: readonly Mutant[] = [
   ...voterCommits,
   ...section10,
   ...lists,
+  ...boundedReads,
   ...shortCommits,
   ...leases,
   ...keys,

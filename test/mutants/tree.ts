@@ -14,6 +14,7 @@ const COPIED = [
   "protocol",
   "proposals",
   "sim",
+  "lab",
   "server",
   "epoxy-client/src",
   "cli",

@@ -60,6 +60,8 @@ type StartOptions = {
   readonly name?: string;
   readonly loops?: "all" | "sync";
   readonly store?: (store: Store) => Store;
+  /** Replaces some of the clocks of this process. */
+  readonly clocks?: Partial<Clock>;
   readonly cacheEntriesMax?: number;
   readonly permissions?: StorePermissions;
 };
@@ -166,7 +168,7 @@ export async function createMemoryCluster({
 
   async function start(
     number: number,
-    { name = `site-${number}`, loops = "all", store: wrap = (store) => store, permissions, ...cache }: StartOptions = {},
+    { name = `site-${number}`, loops = "all", store: wrap = (store) => store, permissions, clocks, ...cache }: StartOptions = {},
   ): Promise<Process> {
     const datacenter = datacenterOf(number);
     const store = openMemoryStore({
@@ -208,7 +210,7 @@ export async function createMemoryCluster({
         store: wrap(store),
         ...(permissions === undefined ? {} : { permissions }),
         peers: peersOf(datacenter, () => replica),
-        clock: { ...clock, wallMs: () => wallMs(number), busyShare },
+        clock: { ...clock, wallMs: () => wallMs(number), busyShare, ...clocks },
         random,
         workflows,
         log,
