@@ -27,7 +27,7 @@ const HABITS: readonly Habit[] = [
   { words: "kv get", runs: "get" },
   { words: "kv delete", runs: "del" },
   { words: "kv export", instead: "use `epoxy export PREFIX`, which writes JSON lines, not Consul's format" },
-  { words: "kv import", instead: "use `epoxy import FILE`, which reads the JSON lines of `epoxy export`, not Consul's format" },
+  { words: "kv import", instead: "use `epoxy import FILE`, which reads the output of `consul kv export`" },
   { words: "kv", instead: "use `epoxy put`, `epoxy get`, `epoxy del` or `epoxy list`" },
   { words: "operator raft list-peers", runs: "members list" },
   { words: "operator", instead: "use `epoxy members` and `epoxy status`" },

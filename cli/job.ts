@@ -22,8 +22,10 @@ export type Job = {
 export type JobOptions = {
   readonly env: NodeJS.ProcessEnv;
   readonly stdio: StdioOptions;
-  /** Called once if processes are still running a while after the first one has exited. */
-  onLeftovers(pids: readonly number[]): void;
+  /** Written to standard input, which must be a pipe. The command need not read it. */
+  readonly input?: string | Uint8Array;
+  /** Called once if processes are still running a while after the first one has exited. null: the job ends with its first process. */
+  readonly onLeftovers: ((pids: readonly number[]) => void) | null;
 };
 
 const pollMs = { first: 10, cap: 250 };
@@ -35,7 +37,7 @@ const spawnFailures: Readonly<Record<string, string>> = {
   EACCES: "permission denied. Check that it is an executable file",
 };
 
-export function startJob([program = "", ...args]: readonly string[], { env, stdio, onLeftovers }: JobOptions): Job {
+export function startJob([program = "", ...args]: readonly string[], { env, stdio, input, onLeftovers }: JobOptions): Job {
   const detached = !hasTerminal();
   const child = spawn(program, args, { stdio, detached, env: { ...env, [marker]: "1" } });
   const { pid } = child;
@@ -45,10 +47,11 @@ export function startJob([program = "", ...args]: readonly string[], { env, stdi
       Promise.reject(new CommandError(`cannot run ${program}: ${spawnFailures[error.code ?? ""] ?? error.message}`)),
   );
   if (pid === undefined) return { signal: () => undefined, done: exited };
+  if (input !== undefined) child.stdin?.on("error", () => undefined).end(input);
   const guard = detached ? startGuard(pid) : null;
   const scan = createScan(child, pid);
   const done = exited.then(async (code) => {
-    await untilEmpty(() => scan().members, onLeftovers);
+    if (onLeftovers !== null) await untilEmpty(() => scan().members, onLeftovers);
     guard?.kill("SIGKILL");
     return code;
   });
@@ -86,7 +89,7 @@ function createScan(child: ChildProcess, pid: number): () => { self: ProcessEntr
   };
 }
 
-async function untilEmpty(members: () => readonly ProcessEntry[], onLeftovers: JobOptions["onLeftovers"]): Promise<void> {
+async function untilEmpty(members: () => readonly ProcessEntry[], onLeftovers: (pids: readonly number[]) => void): Promise<void> {
   const beganMs = performance.now();
   let isReported = false;
   for (let waitMs = pollMs.first; ; waitMs = Math.min(pollMs.cap, waitMs * 2)) {

@@ -6,5 +6,7 @@ export class InputError extends Error {
 /** A position in a text as editors show it: line and column. @param first the number of the text's first line */
 export function placeOf(text: string, at: number, first = 1): string {
   const lines = text.slice(0, at).split(/\r\n|\n|\r/);
-  return `line ${lines.length - 1 + first}, column ${[...(lines.at(-1) ?? "")].length + 1}`;
+  // A surrogate pair is one column.
+  const columns = (lines.at(-1) ?? "").replace(/[\ud800-\udbff][\udc00-\udfff]/g, " ").length;
+  return `line ${lines.length - 1 + first}, column ${columns + 1}`;
 }

@@ -5,8 +5,14 @@ import { InputError } from "./input-error.ts";
 
 export type Line = { readonly number: number; readonly text: string };
 
-/** In UTF-8. The largest value needs 6 MiB if each of its characters is escaped. */
-const LINE_BYTES_MAX = 8 * 1024 * 1024;
+export class LineTooLong extends InputError {
+  readonly line: number;
+  constructor(line: number, bytesMax: number) {
+    super(`line ${line} is longer than ${bytesMax / 2 ** 20} MiB`);
+    this.line = line;
+  }
+}
+
 const LINE_END = 0x0a;
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
@@ -14,9 +20,10 @@ const utf8 = new TextDecoder("utf-8", { fatal: true });
 /**
  * Yields the non-blank lines in batches, one per chunk, since awaiting each line would cost more than reading it.
  *
+ * @param bytesMax the maximum length of a line in UTF-8
  * @throws InputError with the place of the first byte that is not text
  */
-export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly Line[]> {
+export async function* linesOf(chunks: AsyncIterable<Uint8Array>, bytesMax: number): AsyncGenerator<readonly Line[]> {
   let parts: Uint8Array[] = [];
   let length = 0;
   let next = 1;
@@ -31,12 +38,13 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
   for await (const chunk of inUtf8(chunks)) {
     const end = chunk.lastIndexOf(LINE_END);
     if (end >= 0) {
+      if (length + chunk.indexOf(LINE_END) > bytesMax) throw new LineTooLong(next, bytesMax);
       yield split(chunk.subarray(0, end));
       [parts, length] = [[], 0];
     }
     parts.push(chunk.subarray(end + 1));
     length += chunk.length - end - 1;
-    if (length > LINE_BYTES_MAX) throw new InputError(`line ${next} is longer than ${LINE_BYTES_MAX / 2 ** 20} MiB`);
+    if (length > bytesMax) throw new LineTooLong(next, bytesMax);
   }
   yield split(new Uint8Array(0));
 }

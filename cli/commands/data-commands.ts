@@ -1,6 +1,8 @@
 /** The commands about keys: their names, arguments and help. The code of each is in its own file, which is loaded when it runs. */
 import { type Command, Option } from "commander";
+import { entryFormats } from "../../input/entry-formats.ts";
 import { collect, withClientOptions } from "../client-options.ts";
+import { WatchCommand } from "./watch-arguments.ts";
 
 /** Adds `--base64` to a command with a key, because keys that are not text or have line ends cannot be typed. */
 function withKey(command: Command): Command {
@@ -27,6 +29,7 @@ function checkGet(get: Command): void {
 export function registerDataCommands(program: Command): void {
   registerSingleKeyCommands(program);
   registerManyKeyCommands(program);
+  registerStreamCommands(program);
 }
 
 function registerSingleKeyCommands(program: Command): void {
@@ -121,8 +124,14 @@ function registerManyKeyCommands(program: Command): void {
       "\nExamples:\n  epoxy list\n  epoxy list user/ --limit 20 --json\n  epoxy list user/ --delimiter / --keys-only\n  epoxy list user/ --count-only --read linearizable",
     )
     .action(async (...all) => (await import("./list.ts")).list(...all));
-  withClientOptions(program.command("watch [prefix]"))
-    .description("print each new change when this datacenter executes it, until Ctrl-C")
+}
+
+function registerStreamCommands(program: Command): void {
+  const watch = new WatchCommand("watch").copyInheritedSettings(program);
+  program.addCommand(watch);
+  withClientOptions(watch.argument("[prefix]"))
+    .usage("[options] [prefix] [-- command...]")
+    .description("print each new change when this datacenter executes it, or run a command for it, until Ctrl-C")
     .option("--key <key>", "watch exactly this key, instead of a prefix")
     .addOption(new Option("--prefix", "as in etcdctl; the argument is always a prefix").conflicts("key").hideHelp())
     .option("--previous", "show also what the key had before each change")
@@ -131,7 +140,7 @@ function registerManyKeyCommands(program: Command): void {
     .option("--after <position>", "continue after this position (the id of an event, as --json shows it)")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy watch\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
+      "\nA command gets the value on standard input, and EPOXY_WATCH_EVENT (put, delete or gap) and EPOXY_WATCH_KEY in its environment.\nIt runs for one change at a time, and the watch ends if it fails.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))
@@ -140,8 +149,13 @@ function registerManyKeyCommands(program: Command): void {
     .addHelpText("after", "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz")
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
   withClientOptions(program.command("import <file>"))
-    .description("write the keys of an export (- for standard input); it can be run again after a failure")
+    .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")
     .option("--if-absent", "leave keys as they are that exist")
-    .addHelpText("after", "\nExamples:\n  epoxy import all.jsonl\n  gzip -dc users.jsonl.gz | epoxy import - --if-absent")
+    .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
+    .option("--allow-incomplete", "accept etcd output that is truncated or has no values")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+    )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

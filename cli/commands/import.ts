@@ -1,19 +1,19 @@
-/** `epoxy import FILE`: writes the keys of a file in the form of `epoxy export`. Nothing is written before every line was checked. */
+/** `epoxy import FILE`: writes the keys of an export of Epoxy, Consul or etcd. Nothing is written before the whole file was checked. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { toShortWire } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, toShortWire } from "../../epoxy-client/src/bytes.ts";
 import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
 import { NothingHappened } from "../../epoxy-client/src/errors.ts";
 import type { CommandJson, ResultJson } from "../../epoxy-client/src/types.ts";
+import { EntryDecoder } from "../../input/entries.ts";
+import type { Entry, EntryFormat } from "../../input/entry-formats.ts";
 import { InputError } from "../../input/input-error.ts";
-import { parseJson } from "../../input/json.ts";
-import { type Line, linesOf } from "../../input/lines.ts";
+import { jsonValuesOf } from "../../input/json-values.ts";
+import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
-import { asObject, onlyFields } from "../../server/http/fields.ts";
-import { keyFromJson, leaseFromJson, presentValueFromJson } from "../../server/http/json.ts";
+import { keyFromJson } from "../../server/http/json.ts";
 import { withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { openSource, type Source } from "../input-file.ts";
@@ -21,35 +21,30 @@ import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
-type Entry = {
-  readonly name: Key;
-  readonly key: WireBytes;
-  readonly value: WireBytes;
-  readonly isLeased: boolean;
-  readonly length: number;
-};
+type Options = { readonly ifAbsent?: boolean; readonly format?: EntryFormat; readonly allowIncomplete?: boolean };
 type Counts = { written: number; kept: number; leased: number };
 
 /** The maximum number of requests in flight. More would only queue in the datacenter, and delay its other clients. */
 const REQUESTS_MAX = 4;
-/** The maximum size of a batch's lines. Batches have as many keys as a request allows, which minimizes the CPU time per key. */
+/** The maximum size of a batch's keys and values. Batches have as many keys as a request allows, which minimizes the CPU time per key. */
 const BATCH_CHARS = 256 * 1024;
 /** How long an import that has begun keeps retrying until a datacenter accepts its writes. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
 
-export const importKeys = withClient<{ readonly ifAbsent?: boolean }>(async ({ client, options, json: isJson }, [file = "-"]) => {
+export const importKeys = withClient<Options>(async ({ client, options, json: isJson }, [file = "-"]) => {
   const source = await openSource(file);
   const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
   const counts: Counts = { written: 0, kept: 0, leased: 0 };
+  const warnings: string[] = [];
   let total = 0;
   try {
-    for await (const entries of entriesOf(source)) {
+    for await (const entries of entriesOf(source, options, warnings)) {
       total += entries.length;
       progress?.say(`${total} keys checked`);
     }
     const onProgress = () => progress?.say(`${counts.written + counts.kept + counts.leased} of ${total} keys`);
-    await writeAll(client, entriesOf(source), { counts, onProgress, ifAbsent: options.ifAbsent === true });
+    await writeAll(client, entriesOf(source, options, []), { counts, onProgress, ifAbsent: options.ifAbsent === true });
   } catch (error) {
     if (counts.written > 0)
       note(`${counts.written} of ${total} keys were written. The same command can be run again: it writes all of them.`);
@@ -60,44 +55,31 @@ export const importKeys = withClient<{ readonly ifAbsent?: boolean }>(async ({ c
   }
   if (isJson) json(counts);
   else line(`${counts.written} keys written${counts.kept > 0 ? `, ${counts.kept} were there already` : ""}`);
-  if (counts.leased > 0)
-    note(
-      `${counts.leased} keys with a lease left out: their owners write them. To keep such a key for good, take "lease" out of its line.`,
-    );
+  for (const warning of warnings) note(warning);
   return exit.done;
 });
 
-/** @throws UsageError, CommandError */
-async function* entriesOf({ name, read }: Source): AsyncGenerator<readonly Entry[]> {
+/** @param warnings receives what cannot be imported, at the end of the file. @throws UsageError, CommandError */
+async function* entriesOf({ name, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
+  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete });
   try {
-    for await (const lines of linesOf(read())) yield lines.map(entryOf);
+    for await (const values of jsonValuesOf(uncompressed(read()))) yield values.flatMap((value) => decoder.decode(value));
+    warnings.push(...decoder.finish());
   } catch (error) {
     if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}`);
     throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
   }
 }
 
-/** @throws InputError */
-function entryOf({ number, text }: Line): Entry {
-  const parsed = parseJson(text, number);
-  try {
-    const fields = onlyFields(asObject(parsed, "it"), ["key", "value", "version", "lease"], "it");
-    const key = fields["key"] as WireBytes;
-    const isLeased = fields["lease"] !== undefined && leaseFromJson(fields["lease"], "lease") !== null;
-    return { name: keyFromJson(key, "key"), key, value: shortest(fields["value"]), isLeased, length: text.length };
-  } catch (error) {
-    if (!(error instanceof EpoxyError)) throw error;
-    throw new InputError(`line ${number}: ${error.message}`);
-  }
-}
-
 /** Most values are text that JSON need not escape. They are sent as they are. */
 const UNESCAPED = /^[ !#-[\]-~]*$/;
 
-/** @throws EpoxyError */
-function shortest(given: unknown): WireBytes {
-  if (typeof given === "string" && given.length <= fixedLimits.valueBytesMax && UNESCAPED.test(given)) return given;
-  return toShortWire(presentValueFromJson(given, "value"));
+function shortest(given: WireBytes): WireBytes {
+  return typeof given === "string" && UNESCAPED.test(given) ? given : toShortWire(fromWire(given));
+}
+
+function lengthOf(bytes: WireBytes): number {
+  return (typeof bytes === "string" ? bytes : bytes.base64).length;
 }
 
 type Writing = { readonly counts: Counts; readonly onProgress: () => void; readonly ifAbsent: boolean };
@@ -123,12 +105,15 @@ async function writeAll(client: Client, pieces: AsyncIterable<readonly Entry[]>,
   let chars = 0;
   try {
     for await (const entries of pieces) {
-      for (const { name, key, value, isLeased, length } of entries) {
-        if (isLeased) {
+      for (const entry of entries) {
+        if (entry.isLeased) {
           counts.leased++;
           continue;
         }
-        // If a key comes twice, its last line counts.
+        const [key, value] = [shortest(entry.key), shortest(entry.value)];
+        const name = keyFromJson(key, "key");
+        const length = lengthOf(key) + lengthOf(value);
+        // If a key comes twice, its last entry counts.
         if (isBusy(name)) await Promise.all(inFlight.keys());
         if (commands.size > 0 && (commands.size >= fixedLimits.commandsMax || chars + length > BATCH_CHARS || commands.has(name))) {
           await send(commands);

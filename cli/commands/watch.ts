@@ -3,10 +3,13 @@ import { keyOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort } from "../output.ts";
+import { checkHandler, runHandler } from "./watch-handler.ts";
 
 type Options = {
   readonly after?: string;
   readonly base64?: boolean;
+  readonly command?: readonly string[];
+  readonly isPrefixAfterDashes?: boolean;
   readonly key?: string;
   readonly previous?: boolean;
   readonly progress?: boolean;
@@ -14,6 +17,13 @@ type Options = {
 
 export const watch = withClient<Options>(async ({ client, options, json: asJson }, [prefix]) => {
   if (prefix !== undefined && options.key !== undefined) throw new UsageError("give either a prefix or --key KEY");
+  const { command } = options;
+  if (command !== undefined) {
+    if (options.progress) throw new UsageError("--progress cannot be used with a command, which runs only for changes and gaps");
+    if (options.previous && !asJson) throw new UsageError("with a command, --previous needs --json, which passes the whole event");
+    checkHandler(command);
+  } else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
+    note(`a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`);
   const stop = new AbortController();
   const abort = () => stop.abort();
   const which = options.key ?? (prefix === undefined ? undefined : `${prefix}…`);
@@ -29,6 +39,10 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     progress: options.progress === true,
   };
   const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, signal: stop.signal });
+  if (command !== undefined) {
+    await runHandler(events, stop, { command, asJson, after: options.after });
+    return exit.done;
+  }
   process.once("SIGINT", abort).once("SIGTERM", abort);
   await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
   return exit.done;

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import { type Reply, runCli, type Seen, startStub } from "./api-stub.ts";
 
@@ -126,4 +127,26 @@ test("--if-absent leaves what exists", async () => {
   assert.deepEqual([Number(written) + Number(kept), leased], [5_000, 0]);
   assert.ok(Number(kept) > 0);
   assert.deepEqual(commandsOf(sent)[0], { kind: "checkAndSet", key: "k0", expectOneOf: [null], newValue: "0" });
+});
+
+test("import decodes Consul's export, also gzipped, and reports its flags", async () => {
+  const exported = JSON.stringify([{ key: "db/port", flags: 42, value: "NTQzMg==" }], null, "\t");
+  const { code, stdout, stderr, sent } = await importing(gzipSync(exported), (seen) => done(seen));
+  assert.deepEqual([code, stdout, stderr], [0, "1 keys written\n", "The flags of 1 keys are not kept: Epoxy has no flags.\n"]);
+  assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "db/port", value: "5432" }]);
+});
+
+test("a file that is refused only at its end is not written, until an option allows it", async () => {
+  const kvs = [{ key: "YQ==", value: "MQ==" }];
+  const cases = [
+    [{ header: {}, kvs, more: true, count: 2 }, ["--allow-incomplete"]],
+    [kvs, ["--format", "etcd"]],
+  ] as const;
+  for (const [json, option] of cases) {
+    const refused = await importing(JSON.stringify(json), (seen) => done(seen));
+    assert.deepEqual([refused.code, refused.sent], [2, []]);
+    assert.ok(refused.stderr.includes(option.join(" ")), refused.stderr);
+    const { sent } = await importing(JSON.stringify(json), (seen) => done(seen), ...option);
+    assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "a", value: "1" }]);
+  }
 });

@@ -8,7 +8,7 @@ async function read(bytes: Uint8Array, size: number): Promise<Line[]> {
     for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
   }
   const lines: Line[] = [];
-  for await (const some of linesOf(pieces())) lines.push(...some);
+  for await (const some of linesOf(pieces(), 1_024)) lines.push(...some);
   return lines;
 }
 

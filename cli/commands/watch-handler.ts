@@ -1,0 +1,99 @@
+/** `epoxy watch … -- COMMAND`: runs a handler for each event. Keys and values reach it only in variables and on standard input. */
+import { accessSync, constants, statSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
+import { refuseGarbled } from "../context.ts";
+import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
+import { type Job, startJob } from "../job.ts";
+import { inBase64, inJson, note, quote } from "../output.ts";
+
+type Handler = { readonly command: readonly string[]; readonly asJson: boolean; readonly after: string | undefined };
+
+const PREFIX = "EPOXY_WATCH_";
+/** Linux limits one variable to 128 KiB, and other systems limit the whole environment. */
+const VARIABLE_BYTES_MAX = 32 * 1024;
+const FORWARDED: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
+
+/** Checks the program at the start, because the first change may come days later. @throws UsageError, CommandError */
+export function checkHandler(command: readonly string[]): void {
+  refuseGarbled(command);
+  const [program = ""] = command;
+  if (program === "" || program.startsWith("-"))
+    throw new UsageError(`${quote(program)} is not a command. Put options before --, as in: epoxy watch --json PREFIX -- COMMAND`);
+  const folders = (process.env["PATH"] ?? "/usr/bin:/bin").split(delimiter);
+  if ((program.includes("/") ? [program] : folders.map((folder) => join(folder, program))).some(isExecutable)) return;
+  const hint = /\s/.test(program) ? ". No shell splits the command: for a command line, use sh -c 'LINE'" : "";
+  throw new CommandError(`cannot run ${program}: command not found, or not executable. Check its name, its mode and PATH${hint}`);
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * The next event is read only after the handler has exited. This backpressure leaves the backlog in the datacenter.
+ *
+ * @param stop ends the stream of events
+ * @throws CommandError with the handler's exit code if it fails
+ */
+export async function runHandler(
+  events: AsyncIterable<WatchEvent | ProgressEvent>,
+  stop: AbortController,
+  { command, asJson, after }: Handler,
+): Promise<void> {
+  const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith(PREFIX)));
+  let job: Job | undefined;
+  let handled = after;
+  const forward = (name: NodeJS.Signals) => {
+    stop.abort();
+    job?.signal(name);
+  };
+  for (const name of FORWARDED) process.on(name, forward);
+  try {
+    for await (const event of events) {
+      if (event.event === "progress") continue;
+      if (event.event === "gap") note("changes before this point may be missing: list the keys again");
+      const input = asJson ? `${inJson(event)}\n` : fromWire(event.data?.value ?? "");
+      const env = { ...inherited, ...variablesOf(event) };
+      job = startJob(command, { env, input, stdio: ["pipe", "inherit", "inherit"], onLeftovers: null });
+      const code = await job.done;
+      job = undefined;
+      if (code !== exit.done) {
+        const what = event.data === null ? "a gap" : `the ${event.event} of ${quote(event.data.key)}`;
+        const retry = handled === undefined ? "" : `, or with --after ${handled} to retry it`;
+        const message = `${command[0]} exited with ${code} on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
+        // A command may exit with any code.
+        if (!stop.signal.aborted) throw new CommandError(message, code as ExitCode);
+        note(`epoxy: ${message}`);
+      }
+      handled = event.id;
+    }
+  } finally {
+    for (const name of FORWARDED) process.off(name, forward);
+  }
+}
+
+/** Node omits a variable that is undefined. */
+function variablesOf({ event, id, data }: WatchEvent): NodeJS.ProcessEnv {
+  const common = { EPOXY_WATCH_EVENT: event, EPOXY_WATCH_POSITION: id };
+  if (data === null) return common;
+  return {
+    ...common,
+    EPOXY_WATCH_KEY: variableOf(data.key),
+    EPOXY_WATCH_KEY_BASE64: inBase64(data.key),
+    EPOXY_WATCH_VALUE: data.value === null ? undefined : variableOf(data.value),
+    EPOXY_WATCH_VERSION: String(data.version),
+  };
+}
+
+/** undefined: a variable cannot hold these bytes unchanged. */
+function variableOf(given: WireBytes): string | undefined {
+  const bytes = fromWire(given);
+  return bytes.length > VARIABLE_BYTES_MAX || bytes.includes(0) ? undefined : (textOf(bytes) ?? undefined);
+}

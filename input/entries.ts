@@ -1,0 +1,198 @@
+/**
+ * Decodes the parsed JSON of an import file into entries, and collects what cannot be imported. It also runs in browsers. Its memory is
+ * bounded, however many values a file has.
+ */
+import {
+  type ConsulEntry,
+  checkSize,
+  type Entry,
+  type EntryFormat,
+  type EntryLimits,
+  type Fields,
+  formatOf,
+  fromConsul,
+  fromEpoxy,
+  fromEtcd,
+  isBase64,
+  isEmpty,
+  isObject,
+} from "./entry-formats.ts";
+import { InputError } from "./input-error.ts";
+
+/** A top-level JSON value of a file, and the line where it begins. `isLine`: it fills exactly one line, as in JSON lines. */
+export type JsonValue = { readonly json: unknown; readonly line: number; readonly isLine: boolean };
+export type DecodeOptions = {
+  readonly limits: EntryLimits;
+  /** Default: the format that the fields identify. */
+  readonly format?: EntryFormat | undefined;
+  /** Accepts etcd responses that are truncated or have no values. */
+  readonly allowIncomplete?: boolean | undefined;
+};
+
+/** The number of Consul keys that are remembered to find a key that is in two namespaces. */
+const NAMESPACED_KEYS_MAX = 100_000;
+/** The number of values that are decoded to see whether they are base64 of text. */
+const SAMPLES_MAX = 1_000;
+const RESPONSE_FIELDS = ["header", "kvs", "more", "count"];
+
+/** Call `decode` with each value of one file, and then `finish`. No entry may be written before `finish` has returned. */
+export class EntryDecoder {
+  readonly #options: DecodeOptions;
+  #format: EntryFormat | undefined;
+  readonly #counts = { leased: 0, flags: 0, namespaced: 0, folders: 0, missing: 0, withoutValues: 0 };
+  /** The evidence that entries in Epoxy's format are really Consul's or etcd's, with the identifying fields removed. */
+  readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false };
+  readonly #namespaces = { byKey: new Map<string, string | null>(), first: undefined as string | null | undefined, areSeveral: false };
+  /** The keys that the last etcd response left for the next page. */
+  #remaining = 0;
+  #hasRevisions = false;
+  /** etcd entries without a lease and outside of a response, and whether any entry there has a value. */
+  readonly #bare = { keys: 0, hasValue: false };
+
+  constructor(options: DecodeOptions) {
+    this.#options = options;
+    this.#format = options.format;
+  }
+
+  /** @throws InputError */
+  decode({ json, line, isLine }: JsonValue): Entry[] {
+    if (!isLine) this.#base64.isBeyondLines = true;
+    try {
+      if (!Array.isArray(json)) return this.#element(json);
+      if (json.length > 0) this.#base64.isInArray = true;
+      return json.flatMap((each, index) => inEntry(index, () => this.#element(each)));
+    } catch (error) {
+      throw error instanceof InputError ? new InputError(`line ${line}: ${error.message}`) : error;
+    }
+  }
+
+  /** @returns warnings about what is not imported. @throws InputError if the file as a whole is ambiguous or incomplete */
+  finish(): string[] {
+    const { leased, flags, namespaced, folders } = this.#counts;
+    const missing = this.#counts.missing + this.#remaining;
+    const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
+    if (missing > 0 && !this.#options.allowIncomplete)
+      throw new InputError(
+        `it is truncated: etcd reports ${missing} more keys. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
+      );
+    if (withoutValues > 0 && !this.#options.allowIncomplete)
+      throw new InputError(
+        `${withoutValues} keys have no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
+      );
+    const { samples, isPossible, isLikely, isInArray, isBeyondLines } = this.#base64;
+    const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && isPossible && samples > 0;
+    const choices = "--format consul (values are base64), --format etcd (keys and values are) or --format epoxy (both are text)";
+    // JSON lines are what `epoxy export` writes, so they are never refused for their values.
+    if (mayBeBase64 && (isInArray || (isBeyondLines && isLikely)))
+      throw new InputError(`its format is ambiguous, because every value is valid base64. Give ${choices}`);
+    const [owner, field] = this.#format === "consul" ? ["session", "Session"] : ["lease", "lease"];
+    const warnings: readonly (readonly [number | boolean, string])[] = [
+      [
+        leased,
+        `${leased} keys with a ${owner} left out: their owners write them. To keep such a key for good, take "${field}" out of its entry.`,
+      ],
+      [flags, `The flags of ${flags} keys are not kept: Epoxy has no flags.`],
+      [namespaced, `The namespaces and partitions of ${namespaced} keys are not kept: Epoxy has one key space.`],
+      [folders, `${folders} folder entries become keys with an empty value: Epoxy has no folders.`],
+      [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
+      [missing, `The export is truncated: etcd reports ${missing} more keys.`],
+      [withoutValues, `${withoutValues} keys have no value in the export, and get an empty one.`],
+      [mayBeBase64 && isLikely, `Every value looks like base64, but is taken as text. To decide, give ${choices}.`],
+    ];
+    return warnings.flatMap(([applies, text]) => (applies ? [text] : []));
+  }
+
+  #element(json: unknown): Entry[] {
+    if (!isObject(json)) throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
+    if (isObject(json["header"]) || "kvs" in json) return this.#response(json);
+    const format = this.#options.format ?? this.#settle(formatOf(json));
+    const entry = format === "epoxy" ? this.#epoxy(json) : format === "consul" ? this.#consul(fromConsul(json)) : this.#etcd(json);
+    if (format === "etcd") {
+      this.#bare.keys += Number(!entry.isLeased);
+      this.#bare.hasValue ||= !isEmpty(entry.value);
+    }
+    return [this.#checked(entry)];
+  }
+
+  /** A file has one format. Otherwise an entry that has lost its identifying field would be stored as base64. */
+  #settle(format: EntryFormat): EntryFormat {
+    this.#format ??= format;
+    if (format === this.#format) return format;
+    const reason = this.#options.format === undefined ? "the entries before it are in" : "--format gives";
+    throw new InputError(`it is in the format "${format}", but ${reason} the format "${this.#format}". A file must have one format`);
+  }
+
+  #checked(entry: Entry): Entry {
+    if (entry.isLeased) this.#counts.leased++;
+    // Keys that are left out need not fit.
+    if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);
+    return entry;
+  }
+
+  #epoxy(fields: Fields): Entry {
+    const entry = fromEpoxy(fields);
+    const { key, value, isLeased } = entry;
+    const evidence = this.#base64;
+    if (!evidence.isPossible || value === "") return entry;
+    if (isLeased || typeof key !== "string" || typeof value !== "string" || !isBase64(value)) evidence.isPossible = false;
+    else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX) evidence.isLikely = looksEncoded(value);
+    return entry;
+  }
+
+  #consul(entry: ConsulEntry): Entry {
+    const { key, value, isLeased, hasFlags, namespace } = entry;
+    if (isLeased) return entry;
+    if (hasFlags) this.#counts.flags++;
+    if (namespace !== null) this.#counts.namespaced++;
+    if (key.endsWith("/") && isEmpty(value)) this.#counts.folders++;
+    const seen = this.#namespaces;
+    if (seen.first === undefined) seen.first = namespace;
+    seen.areSeveral ||= namespace !== seen.first;
+    const advice = "Import each namespace separately, with a prefix for its keys";
+    if (seen.byKey.has(key) && seen.byKey.get(key) !== namespace)
+      throw new InputError(`its key is also in another namespace or partition, and one would overwrite the other. ${advice}`);
+    if (seen.byKey.size < NAMESPACED_KEYS_MAX) seen.byKey.set(key, namespace);
+    else if (seen.areSeveral) throw new InputError(`a file with several namespaces has at most ${NAMESPACED_KEYS_MAX} keys. ${advice}`);
+    return entry;
+  }
+
+  #etcd(fields: Fields): Entry {
+    this.#hasRevisions = true;
+    return fromEtcd(fields);
+  }
+
+  /** A range response of etcd. Its `count` is that of the whole range, whatever the limit was. */
+  #response(response: Fields): Entry[] {
+    this.#settle("etcd");
+    const kvs = response["kvs"] ?? [];
+    if (!Array.isArray(kvs) || Object.keys(response).some((name) => !RESPONSE_FIELDS.includes(name)))
+      throw new InputError("it is not the response to a read of etcd. Export with: etcdctl get PREFIX --prefix -w json");
+    const count = Number(response["count"]) || 0;
+    if (kvs.length === 0 && count > 0) throw new InputError("it has only the number of keys. Export without etcdctl's --count-only");
+    const entries = kvs.map((each, index) =>
+      inEntry(index, () => {
+        if (!isObject(each)) throw new InputError("it must be an object");
+        return this.#checked(this.#etcd(each));
+      }),
+    );
+    // The next page counts the keys that remained, and one more if it begins with the last key of the previous page.
+    if (count !== this.#remaining && count !== this.#remaining + 1) this.#counts.missing += this.#remaining;
+    this.#remaining = response["more"] === true ? Math.max(1, count - kvs.length) : 0;
+    if (entries.every(({ value }) => isEmpty(value))) this.#counts.withoutValues += entries.filter(({ isLeased }) => !isLeased).length;
+    return entries;
+  }
+}
+
+/** Words such as "blue" are valid base64 too, but they have no padding and rarely decode to text. */
+function looksEncoded(base64: string): boolean {
+  const start = Uint8Array.from(atob(base64.slice(0, 64)), (char) => char.charCodeAt(0));
+  return base64.endsWith("=") || !/\ufffd|[^\P{Cc}\t\n\r]/u.test(new TextDecoder().decode(start, { stream: base64.length > 64 }));
+}
+
+function inEntry<Result>(index: number, decode: () => Result): Result {
+  try {
+    return decode();
+  } catch (error) {
+    throw error instanceof InputError ? new InputError(`entry ${index + 1}: ${error.message}`) : error;
+  }
+}

@@ -1,0 +1,121 @@
+/** Recognizes and decodes one entry of an import file, as Epoxy, Consul or etcd writes it. It also runs in browsers. */
+import { InputError } from "./input-error.ts";
+import { unknownName } from "./nearest-name.ts";
+
+export const entryFormats = ["epoxy", "consul", "etcd"] as const;
+export type EntryFormat = (typeof entryFormats)[number];
+
+/** As in the API, a string stands for its UTF-8 bytes. */
+export type EntryBytes = string | { readonly base64: string };
+/** `isLeased`: the key belongs to a lease or a session, which cannot be imported, so the key must not be written. */
+export type Entry = { readonly key: EntryBytes; readonly value: EntryBytes; readonly isLeased: boolean };
+export type EntryLimits = { readonly keyBytesMax: number; readonly valueBytesMax: number };
+export type Fields = Readonly<Record<string, unknown>>;
+
+const EPOXY_FIELDS = ["key", "value", "version", "lease"];
+const CONSUL_EXPORT_FIELDS = ["key", "flags", "value", "namespace", "partition"];
+const CONSUL_API_FIELDS = ["Key", "Flags", "Value", "Namespace", "Partition", "Session", "CreateIndex", "ModifyIndex", "LockIndex"];
+const ETCD_FIELDS = ["key", "value", "create_revision", "mod_revision", "version", "lease"];
+
+/** The format that an entry's fields identify. With only `key` and `value` that is Epoxy's. @throws InputError */
+export function formatOf(fields: Fields): EntryFormat {
+  if ("flags" in fields || "Flags" in fields || "ModifyIndex" in fields) return "consul";
+  if ("create_revision" in fields || "mod_revision" in fields) return "etcd";
+  if ("Key" in fields)
+    throw new InputError(
+      'it has "Key" but not Consul\'s "Flags". If its "Value" is base64, give --format consul; if it is text, name the fields "key" and "value"',
+    );
+  if ("epoxyBackup" in fields) throw new InputError("it is a backup, not an export: use epoxy restore");
+  if ("action" in fields && "node" in fields) throw new InputError("it comes from etcd's v2 API, and only the v3 API is supported");
+  return "epoxy";
+}
+
+/** @throws InputError */
+export function fromEpoxy(fields: Fields): Entry {
+  onlyFields(fields, EPOXY_FIELDS);
+  const { key, value, lease } = fields;
+  if (lease !== undefined && (typeof lease !== "string" || !/^[0-9a-f]{32}$/.test(lease)))
+    throw new InputError("lease must be the id of a lease, as its grant returned it");
+  return { key: bytesOf(key, "key"), value: bytesOf(value, "value"), isLeased: lease !== undefined };
+}
+
+/** `namespace` includes the admin partition, and is null if the entry names neither. */
+export type ConsulEntry = Entry & { readonly key: string; readonly hasFlags: boolean; readonly namespace: string | null };
+
+/** Decodes an entry of `consul kv export`, or of the HTTP API, which capitalizes its fields. @throws InputError */
+export function fromConsul(fields: Fields): ConsulEntry {
+  const known = "Key" in fields ? CONSUL_API_FIELDS : CONSUL_EXPORT_FIELDS;
+  onlyFields(fields, known);
+  const [key, flags = 0, value, namespace, partition] = known.map((name) => fields[name]);
+  if (typeof key !== "string" || LONE_SURROGATE.test(key)) throw new InputError("key must be text that has a UTF-8 form");
+  if (typeof flags !== "number") throw new InputError("flags must be a number");
+  return {
+    key,
+    // The HTTP API returns null for an empty value.
+    value: base64Of(value === null ? "" : value, "value", "Consul"),
+    isLeased: Boolean(fields["Session"]),
+    hasFlags: flags !== 0,
+    namespace: namespace || partition ? JSON.stringify([partition || "default", namespace || "default"]) : null,
+  };
+}
+
+/** Decodes an element of `kvs`. etcd omits an empty value, and its HTTP gateway writes integers as strings. @throws InputError */
+export function fromEtcd(fields: Fields): Entry {
+  onlyFields(fields, ETCD_FIELDS);
+  const { key, value, lease } = fields;
+  return { key: base64Of(key, "key", "etcd"), value: base64Of(value ?? "", "value", "etcd"), isLeased: Number(lease ?? 0) !== 0 };
+}
+
+/** @throws InputError */
+export function checkSize({ key, value }: Entry, { keyBytesMax, valueBytesMax }: EntryLimits): void {
+  if (isEmpty(key) || isLarger(key, keyBytesMax)) throw new InputError(`key must be 1 to ${keyBytesMax} bytes, it has ${sizeOf(key)}`);
+  if (isLarger(value, valueBytesMax)) throw new InputError(`value has ${sizeOf(value)} bytes, a value at most ${valueBytesMax}`);
+}
+
+export function isEmpty(bytes: EntryBytes): boolean {
+  return (typeof bytes === "string" ? bytes : bytes.base64) === "";
+}
+
+/** A UTF-16 code unit has at most three bytes in UTF-8, so most text need not be encoded. */
+function isLarger(bytes: EntryBytes, max: number): boolean {
+  return (typeof bytes !== "string" || bytes.length * 3 > max) && sizeOf(bytes) > max;
+}
+
+function sizeOf(bytes: EntryBytes): number {
+  if (typeof bytes === "string") return new TextEncoder().encode(bytes).length;
+  const { base64 } = bytes;
+  return (base64.length / 4) * 3 - (base64.endsWith("==") ? 2 : Number(base64.endsWith("=")));
+}
+
+/** Only the canonical form of RFC 4648: padded, and with the unused bits zero. */
+export function isBase64(text: string): boolean {
+  if (text.length % 4 !== 0 || /[^A-Za-z\d+/]/.test(text.slice(0, -4))) return false;
+  return /^(|[A-Za-z\d+/]{4}|[A-Za-z\d+/]{2}[AEIMQUYcgkosw048]=|[A-Za-z\d+/][AQgw]==)$/.test(text.slice(-4));
+}
+
+export function isObject(json: unknown): json is Fields {
+  return typeof json === "object" && json !== null && !Array.isArray(json);
+}
+
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
+function bytesOf(json: unknown, name: string): EntryBytes {
+  if (typeof json === "string") {
+    if (LONE_SURROGATE.test(json)) throw new InputError(`${name} must be text that has a UTF-8 form; give other bytes as {"base64":"…"}`);
+    return json;
+  }
+  const base64 = isObject(json) && Object.keys(json).length === 1 ? json["base64"] : null;
+  if (typeof base64 !== "string") throw new InputError(`${name} must be a string (its UTF-8 bytes) or {"base64":"…"}`);
+  if (!isBase64(base64)) throw new InputError(`${name}.base64 must be canonical base64 with padding (RFC 4648 section 4)`);
+  return { base64 };
+}
+
+function base64Of(json: unknown, name: string, writer: string): EntryBytes {
+  if (typeof json === "string" && isBase64(json)) return { base64: json };
+  throw new InputError(`${name} must be base64, as ${writer} writes it. If it was decoded, keep only the fields "key" and "value"`);
+}
+
+function onlyFields(fields: Fields, known: readonly string[]): void {
+  for (const name in fields)
+    if (!known.includes(name)) throw new InputError(`it has a field that is not known: ${unknownName(name, known)}`);
+}

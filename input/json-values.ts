@@ -1,0 +1,112 @@
+/** Streams the top-level values of a text: JSON lines, pretty-printed JSON, or any concatenation of them. Only one value is buffered. */
+import type { JsonValue } from "./entries.ts";
+import { InputError } from "./input-error.ts";
+import { parseJson } from "./json.ts";
+import { type Line, LineTooLong, linesOf } from "./lines.ts";
+
+/** The maximum size of one value in UTF-8. Parsing takes several times as much memory. */
+const JSON_BYTES_MAX = 64 * 1024 * 1024;
+/** Short lines are joined in groups, because a string for each would take several times the memory of its text. */
+const PARTS_MAX = 4_096;
+
+/** A value whose closing bracket is still to come. `parts` follow `text`. `last`: its last character that is not white space. */
+type Open = {
+  readonly line: number;
+  readonly column: number;
+  text: string;
+  parts: string[];
+  bytes: number;
+  endLine: number;
+  depth: number;
+  last: string;
+};
+
+/** Yields the values in batches, as `linesOf` does. @throws InputError */
+export async function* jsonValuesOf(chunks: AsyncIterable<Uint8Array>, bytesMax = JSON_BYTES_MAX): AsyncGenerator<readonly JsonValue[]> {
+  let open: Open | null = null;
+  try {
+    for await (const lines of linesOf(chunks, bytesMax)) {
+      const values: JsonValue[] = [];
+      for (const line of lines) {
+        const json: unknown = open === null ? wholeLine(line.text) : undefined;
+        if (json !== undefined) values.push({ json, line: line.number, isLine: true });
+        else open = split(line, open, values, bytesMax);
+      }
+      yield values;
+    }
+  } catch (error) {
+    throw error instanceof LineTooLong ? tooLarge(error.line, bytesMax) : error;
+  }
+  if (open !== null) yield [parsed(open)];
+}
+
+/** The fast path for JSON lines. undefined: the line is not exactly one value. */
+function wholeLine(text: string): unknown {
+  // An exception for each pretty-printed object would cost more than parsing it.
+  if (!/[}\]]/.test(text.trimEnd().slice(-1))) return undefined;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Adds the values that end in this line to `values`, and returns the one that continues in the next. */
+function split({ number, text }: Line, before: Open | null, values: JsonValue[], bytesMax: number): Open | null {
+  let open = before;
+  for (let at = 0; ; open = null) {
+    if (open === null) {
+      while (at < text.length && " \t\r\ufeff".includes(text.charAt(at))) at++;
+      if (at === text.length) return null;
+      open = { line: number, column: at, text: "", parts: [], bytes: 0, endLine: number, depth: 0, last: "" };
+    }
+    const end = scan(text, at, open);
+    const part = text.slice(at, end ?? text.length);
+    open.bytes += number - open.endLine + Buffer.byteLength(part);
+    if (open.bytes > bytesMax) throw tooLarge(open.line, bytesMax);
+    // Blank lines are restored, so that a syntax error has its line number.
+    open.parts.push("\n".repeat(number - open.endLine), part);
+    if (open.parts.length >= PARTS_MAX) open.text += open.parts.splice(0).join("");
+    open.endLine = number;
+    if (end === null) return open;
+    values.push(parsed(open));
+    at = end;
+  }
+}
+
+/**
+ * Finds where the open value ends, or returns null if it continues in the next line. The value also ends with this line if it cannot be
+ * JSON, so that one truncated line is reported as such and the rest of the file is not buffered.
+ */
+function scan(text: string, start: number, open: Open): number | null {
+  for (let at = start; at < text.length; at++) {
+    const char = text.charAt(at);
+    if (char === " " || char === "\t" || char === "\r") continue;
+    if (char === "{" || char === "[") {
+      if (open.depth++ > 0 && !"[,:".includes(open.last)) return text.length;
+    } else if (open.depth === 0) return text.length;
+    else if (char === '"') {
+      for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
+      if (at >= text.length) return text.length;
+    } else if ((char === "}" || char === "]") && --open.depth === 0) return at + 1;
+    open.last = char;
+  }
+  return null;
+}
+
+function parsed({ text: start, parts, line, column }: Open): JsonValue {
+  const text = start + parts.join("");
+  try {
+    return { json: JSON.parse(text), line, isLine: false };
+  } catch {
+    // The indentation gives the syntax error its column.
+    return { json: parseJson(" ".repeat(column) + text, line), line, isLine: false };
+  }
+}
+
+function tooLarge(line: number, bytesMax: number): InputError {
+  return new InputError(
+    `line ${line}: the JSON value is larger than the limit of ${bytesMax / 2 ** 20} MiB. JSON lines have no limit on their number: ` +
+      "convert an array with jq -c '.[]', and etcd's output with jq -c '.kvs[]'",
+  );
+}
