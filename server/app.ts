@@ -33,6 +33,7 @@ import { addKvRoutes, hideKey, ignoreTypeOfValue } from "./routes/kv.ts";
 import { addLeaseRoutes } from "./routes/leases.ts";
 import { addListRoutes } from "./routes/lists.ts";
 import { addMultiplexedRoute, advertiseMultiplexing, MULTIPLEXED_PATH } from "./routes/multiplexed.ts";
+import { openApiOptions } from "./routes/openapi/document.ts";
 import { addProposalRoutes } from "./routes/proposals.ts";
 import { addReadsRoute } from "./routes/reads.ts";
 import { addWatchRoute } from "./routes/watch/watch.ts";
@@ -73,16 +74,7 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
   });
   const shared = { admission, observers: [requestCount(deps), slowRequestLog(app, deps, STREAMS)] };
   guardRequests(app, deps, shared);
-  app.register(swagger, {
-    openapi: {
-      info: { title: "Epoxy", description: "Geo-distributed, strongly consistent key-value store", version: "1" },
-      components: { securitySchemes: { token: { type: "http", scheme: "bearer" } } },
-    },
-    transform: ({ schema, url, route }) => ({
-      url,
-      schema: route.config?.scope === undefined ? schema : { ...schema, security: [{ token: [] }] },
-    }),
-  });
+  app.register(swagger, openApiOptions);
   app.register(async (scope) => addRoutes(scope, deps, shared));
   return app;
 }

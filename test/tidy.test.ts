@@ -88,7 +88,7 @@ test("the default limits and formats are imported only where dependencies are wi
     // Defaults of a store that is opened without a replica, as by `epoxy restore`.
     /^proposals\/store\/(memory|redis\/store|postgres\/store)\.ts$/,
     // The OpenAPI document states the range of a lease's TTL. The replica enforces it.
-    /^server\/routes\/schemas\.ts$/,
+    /^server\/routes\/schemas\/leases\.ts$/,
   ];
   const importers = shipped.filter(({ text }) => /\bdefault(Limits|Formats)\b/.test(text)).map(({ path }) => path);
   assert.deepEqual(

@@ -1,6 +1,8 @@
 /** `GET /v1/backup`: this replica's key space at one point of its execution order, streamed while it serves. */
+
 import { Readable } from "node:stream";
 import type { FastifyInstance } from "fastify";
+import { Type } from "typebox";
 import { MEMBERS_KEY } from "../../proposals/core/context.ts";
 import { CorruptRecord } from "../../proposals/ports.ts";
 import { assert } from "../../protocol/assert.ts";
@@ -10,10 +12,16 @@ import { backupLines, FORMAT } from "../backup/write.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { parseQuery } from "../http/json.ts";
 import { assertActive } from "./active.ts";
+import { described } from "./schemas/common.ts";
 
 export function addBackupRoute(app: FastifyInstance, deps: AppDeps): void {
   const { replica, store, clock, log } = deps;
-  const schema = { tags: ["cluster"], summary: "A consistent snapshot of this replica's key space, one JSON object per line" };
+  const schema = {
+    tags: ["cluster"],
+    operationId: "backup",
+    summary: "A consistent snapshot of this replica's key space, one JSON object per line",
+    documented: { response: { 200: described("The backup file", { "application/x-ndjson": Type.String({ format: "binary" }) }) } },
+  };
   app.get("/v1/backup", { config: { scope: "admin" }, schema, exposeHeadRoute: false }, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     assertActive(deps);

@@ -1,5 +1,5 @@
-import type { FastifyInstance, FastifyRequest } from "fastify";
-import { type Static, Type } from "typebox";
+import type { FastifyInstance, FastifyRequest, FastifySchema } from "fastify";
+import type { Static } from "typebox";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import { within } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -19,17 +19,18 @@ import {
   AcceptedResponse,
   AddReplicaBody,
   CancelBody,
+  ClusterResponse,
   InitBody,
   InitResponse,
   RejoinBody,
   RejoinResponse,
   ReplaceReplicaBody,
-  responses,
+  ReplicaParameter,
   SetReplicasBody,
-  TimeoutHeaders,
   UpdateReplicaBody,
   UpgradedResponse,
-} from "./schemas.ts";
+} from "./schemas/cluster.ts";
+import { TimeoutHeaders } from "./schemas/headers.ts";
 import { upgradeFormat } from "./upgrade.ts";
 
 type MemberStatus = "joining" | "learning" | "active" | "leaving";
@@ -37,7 +38,15 @@ type MemberStatus = "joining" | "learning" | "active" | "leaving";
 export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
   app.get(
     "/v1/cluster",
-    { config: { scope: "read", checksKeys: true }, schema: { tags: ["cluster"], summary: "The cluster as this replica knows it" } },
+    {
+      config: { scope: "read", checksKeys: true },
+      schema: {
+        tags: ["cluster"],
+        operationId: "getCluster",
+        summary: "The cluster as this replica knows it",
+        documented: { response: { 200: ClusterResponse } },
+      },
+    },
     async (request) => {
       parseQuery(request.originalUrl, []);
       const view = await reconfigurationAnywhere(deps, others);
@@ -51,32 +60,42 @@ export function addClusterRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
       config: { scope: "admin" },
       schema: {
         tags: ["cluster"],
+        operationId: "upgradeCluster",
         summary: "Move the cluster to the newest format that this server's build knows, once every process knows it",
         headers: TimeoutHeaders,
-        response: responses({ 200: UpgradedResponse }),
+        response: { 200: UpgradedResponse },
       },
     },
     ({ headers }) => upgradeFormat(deps, others, timeoutOf(headers)),
   );
-  const addPurgeRoute = (path: string, description: { readonly summary: string; readonly deprecated?: true }) =>
+  const addPurgeRoute = (path: string, description: FastifySchema) =>
     app.post(
       path,
       {
         config: { scope: "admin" },
-        schema: { tags: ["cluster"], ...description, headers: TimeoutHeaders, response: responses({ 200: UpgradedResponse }) },
+        schema: { tags: ["cluster"], ...description, headers: TimeoutHeaders, response: { 200: UpgradedResponse } },
       },
       ({ headers }) => upgradeFormat(deps, others, timeoutOf(headers), true),
     );
-  addPurgeRoute("/v1/cluster/purge-tombstones", { summary: "Purge tombstones a day or two after each deletion. This cannot be undone" });
-  addPurgeRoute("/v1/cluster/forget-deleted", { summary: "The older name of /v1/cluster/purge-tombstones", deprecated: true });
+  addPurgeRoute("/v1/cluster/purge-tombstones", {
+    operationId: "purgeTombstones",
+    summary: "Purge tombstones a day or two after each deletion. This cannot be undone",
+  });
+  addPurgeRoute("/v1/cluster/forget-deleted", {
+    operationId: "forgetDeleted",
+    summary: "The older name of /v1/cluster/purge-tombstones",
+    deprecated: true,
+  });
   addChangeRoutes(app, deps);
   addEmptyStoreRoutes(app, deps, others);
 }
 
-function change(summary: string, schema: object = {}) {
+function change(operationId: string, summary: string, { params, ...schema }: FastifySchema = {}) {
+  // Fastify validates the body. The handlers validate the headers and the path.
+  const documented = { headers: TimeoutHeaders, params };
   return {
     config: { scope: "admin" as const },
-    schema: { tags: ["cluster"], summary, headers: TimeoutHeaders, response: responses({ 202: AcceptedResponse }), ...schema },
+    schema: { tags: ["cluster"], operationId, summary, documented, response: { 202: AcceptedResponse }, ...schema },
   };
 }
 
@@ -97,15 +116,15 @@ async function submitChange(deps: AppDeps, { headers }: FastifyRequest, name: st
 function addEmptyStoreRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
   app.post(
     "/v1/cluster/init",
-    change("Form a cluster from datacenters with empty stores, unless one of them is in a cluster", {
+    change("initCluster", "Form a cluster from datacenters with empty stores, unless one of them is in a cluster", {
       body: InitBody,
-      response: responses({ 200: InitResponse }),
+      response: { 200: InitResponse },
     }),
     ({ body }) => initCluster(deps, others, parseInitRequest(body), "route"),
   );
   app.post<{ Body: Static<typeof RejoinBody> }>(
     "/v1/cluster/rejoin",
-    change("Bring back a datacenter that has lost its data", { body: RejoinBody, response: responses({ 202: RejoinResponse }) }),
+    change("rejoinReplica", "Bring back a datacenter that has lost its data", { body: RejoinBody, response: { 202: RejoinResponse } }),
     async (request, reply) => {
       const submit = (name: string, argument: object) => submitChange(deps, request, name, argument);
       const { name } = request.body;
@@ -116,12 +135,12 @@ function addEmptyStoreRoutes(app: FastifyInstance, deps: AppDeps, others: Others
 
 function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   const submit = (request: FastifyRequest, name: string, argument: unknown) => submitChange(deps, request, name, argument);
-  const params = Type.Object({ id: Type.String() });
+  const params = ReplicaParameter;
   type WithId = { Params: { id: string } };
 
   app.post<{ Body: Static<typeof AddReplicaBody> }>(
     "/v1/cluster/replicas",
-    change("Add a datacenter", { body: AddReplicaBody }),
+    change("addReplica", "Add a datacenter", { body: AddReplicaBody }),
     async (request, reply) => {
       checkUrls(request.body, "body");
       return reply.code(202).send(await submit(request, "addReplica", request.body));
@@ -129,7 +148,7 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   );
   app.put<{ Body: Static<typeof SetReplicasBody> }>(
     "/v1/cluster/replicas",
-    change("The whole desired set", { body: SetReplicasBody }),
+    change("setReplicas", "The whole desired set", { body: SetReplicasBody }),
     async (request, reply) => {
       const { body } = request;
       for (const [i, replica] of body.replicas.entries()) {
@@ -144,12 +163,12 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
       return reply.code(202).send(await submit(request, "setReplicas", { ...body, replicas }));
     },
   );
-  app.delete<WithId>("/v1/cluster/replicas/:id", change("Remove a datacenter", { params }), async (request, reply) => {
+  app.delete<WithId>("/v1/cluster/replicas/:id", change("removeReplica", "Remove a datacenter", { params }), async (request, reply) => {
     return reply.code(202).send(await submit(request, "removeReplica", { id: idOf(request.params.id) }));
   });
   app.patch<WithId & { Body: Static<typeof UpdateReplicaBody> }>(
     "/v1/cluster/replicas/:id",
-    change("Change a datacenter's URLs", { params, body: UpdateReplicaBody }),
+    change("updateReplica", "Change a datacenter's URLs", { params, body: UpdateReplicaBody }),
     async (request, reply) => {
       checkUrls(request.body, "body");
       return reply.code(202).send(await submit(request, "updateReplica", { id: idOf(request.params.id), ...request.body }));
@@ -157,7 +176,7 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   );
   app.post<WithId & { Body: Static<typeof ReplaceReplicaBody> }>(
     "/v1/cluster/replicas/:id/replace",
-    change("Replace a datacenter by a new one", { params, body: ReplaceReplicaBody }),
+    change("replaceReplica", "Replace a datacenter by a new one", { params, body: ReplaceReplicaBody }),
     async (request, reply) => {
       checkUrls(request.body, "body");
       return reply.code(202).send(await submit(request, "replaceReplica", { id: idOf(request.params.id), by: request.body }));
@@ -165,7 +184,7 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   );
   app.post(
     "/v1/cluster/takeover",
-    change("Move the coordinator to this datacenter, when its old one is lost for good"),
+    change("takeOver", "Move the coordinator to this datacenter, when its old one is lost for good"),
     async ({ headers }, reply) => {
       return reply.code(202).send({ generation: await deps.takeover(timeoutOf(headers)) });
     },
@@ -173,7 +192,7 @@ function addChangeRoutes(app: FastifyInstance, deps: AppDeps): void {
   // The schema only documents the body: a cancel may have none.
   app.post(
     "/v1/cluster/cancel",
-    { ...change("Cancel the reconfiguration in progress", { body: CancelBody }), validatorCompiler: () => () => true },
+    { ...change("cancelChange", "Cancel the reconfiguration in progress", { body: CancelBody }), validatorCompiler: () => () => true },
     async (request, reply) => reply.code(202).send(await submit(request, "cancelReconfiguration", toCancel(request.body))),
   );
 }

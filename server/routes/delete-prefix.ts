@@ -1,4 +1,5 @@
 /** `DELETE /v1/kv`: deletes one page of the keys with a prefix. */
+
 import { createHash } from "node:crypto";
 import type { FastifyContextConfig, FastifyInstance } from "fastify";
 import { Type } from "typebox";
@@ -14,7 +15,8 @@ import { timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
 import { resultsOf, writeOf } from "./commands.ts";
 import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./pages.ts";
-import { DeletedResponse, ProposalHeaders, responses } from "./schemas.ts";
+import { ProposalHeaders } from "./schemas/headers.ts";
+import { DeletedResponse } from "./schemas/keys.ts";
 
 type Range = { readonly prefix: string; readonly after: Key | null; readonly limit: number };
 
@@ -23,17 +25,17 @@ const END_MARKER: Command = { kind: "txn", checks: [], commands: [] };
 
 export function addDeletePrefixRoute(app: FastifyInstance, { limits, replica, store, clock }: AppDeps, admission: Admission): void {
   const idempotent = Type.Boolean({
-    default: false,
     description: "Requires an Idempotency-Key. An older server, which would ignore the key, refuses this parameter and deletes nothing.",
   });
   const schema = {
     tags: ["kv"],
+    operationId: "deletePrefix",
     summary: "Delete the keys with a prefix, one page at a time",
     description:
       "Deletes at most `limit` keys atomically, and returns their number. Repeat the request with the `cursor` of the response until that is null. Keys that are written meanwhile may stay. Send an Idempotency-Key if the request may be retried: without one, a delayed duplicate deletes the keys that exist when it arrives. The key applies to one `prefix`, `cursor` and `limit`, so all pages may share it.",
     querystring: Type.Object({ prefix: Type.String({ minLength: 1 }), ...pageParameters, idempotent: Type.Optional(idempotent) }),
     headers: ProposalHeaders,
-    response: responses({ 200: DeletedResponse }),
+    response: { 200: DeletedResponse },
   };
   const config: FastifyContextConfig = { scope: "write", checksKeys: true, cost: () => "shared" };
   app.delete("/v1/kv", { config, schema, validatorCompiler: () => () => true }, async (request) => {

@@ -4,6 +4,8 @@ import type { ReplicaReport } from "../../proposals/api.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { errorBody } from "../http/errors.ts";
 import { expected } from "../http/json.ts";
+import { described } from "./schemas/common.ts";
+import { HealthResponse, readinessResponses } from "./schemas/diagnostics.ts";
 
 export type HealthDeps = Pick<AppDeps, "replica" | "readyProblems" | "metrics"> & { readonly store: Pick<AppDeps["store"], "database"> };
 
@@ -15,9 +17,17 @@ const querystring = Type.Object({
 
 /** `/healthz`, `/readyz` and `/metrics`. */
 export function addHealthRoutes(app: FastifyInstance, { replica, store, readyProblems, metrics }: HealthDeps): void {
-  app.get("/healthz", { schema: { tags: ["health"], summary: "The process is up" } }, async () => ({ status: "ok" }));
+  const tags = ["health"];
+  const liveness = { tags, operationId: "getHealth", summary: "The process is up", documented: { response: { 200: HealthResponse } } };
+  app.get("/healthz", { schema: liveness }, async () => ({ status: "ok" }));
 
-  const schema = { tags: ["health"], summary: "Whether the replica can serve, and if not, the reasons", querystring };
+  const schema = {
+    tags,
+    operationId: "getReadiness",
+    summary: "Whether the replica can serve, and if not, the reasons",
+    querystring,
+    documented: { response: readinessResponses },
+  };
   // Other parameters are ignored, because some probes add one to bypass caches.
   app.get<{ Querystring: { exclude?: unknown } }>("/readyz", { schema, validatorCompiler: () => () => true }, async ({ query }, reply) => {
     if (query.exclude !== undefined && query.exclude !== "joining") throw expected("query.exclude", "joining");
@@ -35,7 +45,9 @@ export function addHealthRoutes(app: FastifyInstance, { replica, store, readyPro
       .send({ ...body, ready: false, reasons, ...about });
   });
 
-  app.get("/metrics", { config: { scope: "read" }, schema: { tags: ["health"], summary: "Prometheus text" } }, async (_request, reply) => {
+  const response = { 200: described("Prometheus text", { "text/plain": Type.String() }) };
+  const scrape = { tags, operationId: "getMetrics", summary: "The metrics of this process", documented: { response } };
+  app.get("/metrics", { config: { scope: "read" }, schema: scrape }, async (_request, reply) => {
     return reply.type(metrics.contentType).send(await metrics.metrics());
   });
 }

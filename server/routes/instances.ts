@@ -1,5 +1,4 @@
 import type { FastifyInstance } from "fastify";
-import { Type } from "typebox";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceName, parseInstanceName } from "../../protocol/ids.ts";
@@ -9,15 +8,16 @@ import { expected, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { assertActive } from "./active.ts";
 import { commandToJson } from "./commands.ts";
-import { TimeoutHeaders } from "./schemas.ts";
+import { InstanceParameter, InstanceResponse } from "./schemas/diagnostics.ts";
+import { TimeoutHeaders } from "./schemas/headers.ts";
 
 export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
   const { replica } = deps;
-  const params = Type.Object({ name: Type.String({ description: "R.SLOT" }) });
+  const common = { tags: ["instances"], params: InstanceParameter, documented: { response: { 200: InstanceResponse } } };
   type Named = { Params: { name: string } };
   app.get<Named>(
     "/v1/instances/:name",
-    { config: { scope: "read" }, schema: { tags: ["instances"], summary: "One instance of this replica's log", params } },
+    { config: { scope: "read" }, schema: { ...common, operationId: "getInstance", summary: "One instance of this replica's log" } },
     async (request) => {
       parseQuery(request.originalUrl, []);
       return instanceHere(deps, request.params.name);
@@ -27,7 +27,12 @@ export function addInstanceRoutes(app: FastifyInstance, deps: AppDeps): void {
     "/v1/instances/:name/recover",
     {
       config: { scope: "admin" },
-      schema: { tags: ["instances"], summary: "Recover an instance now, and return what was decided", params, headers: TimeoutHeaders },
+      schema: {
+        ...common,
+        operationId: "recoverInstance",
+        summary: "Recover an instance now, and return what was decided",
+        headers: TimeoutHeaders,
+      },
     },
     async (request) => {
       return instanceToJson(await replica.recover(instanceIdOf(request.params.name), timeoutOf(request.headers)));

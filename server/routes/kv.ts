@@ -18,15 +18,13 @@ import { idempotencyKeyOf, leaseOf, timeoutOf, wantsJson } from "../http/request
 import { traceOf } from "../telemetry/trace.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { resultsOf, writeOf } from "./commands.ts";
-import { MaxAgeMs, maxAgeOfQuery, readBounded, SERVED_HEADER, type Served } from "./max-age.ts";
-import { costOf, READ_MODES, readModeOf } from "./read-mode.ts";
+import { maxAgeOfQuery, readBounded, SERVED_HEADER, type Served } from "./max-age.ts";
+import { costOf, readModeOf } from "./read-mode.ts";
 import { firstInstance } from "./repeated.ts";
-import { PutHeaders, ReadHeaders, responses, ValueBody, WriteHeaders, WriteResponse } from "./schemas.ts";
+import { PutHeaders, ReadHeaders, WriteHeaders } from "./schemas/headers.ts";
+import { KeyParameter, keyResponses, readParameters, ValueBody, WriteResponse, writeResponses } from "./schemas/keys.ts";
 
 const KV = "/v1/kv/";
-const KeyOfUrl = Type.Object({
-  "*": Type.String({ description: "The key. A URL has it percent-encoded, which the page at /docs does itself." }),
-});
 
 /** A request line may have a whole URL (`GET http://host/path`), and HTTP requires servers to accept that. */
 function withoutServer(url: string): string {
@@ -74,14 +72,11 @@ function costOfRead(url: string): Cost {
 function addReadRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const schema = {
     tags: ["kv"],
+    operationId: "getKey",
     summary: "Read one key",
-    params: KeyOfUrl,
-    querystring: Type.Object({
-      read: Type.Optional(Type.Union(READ_MODES.map((mode) => Type.Literal(mode)))),
-      maxAgeMs: Type.Optional(MaxAgeMs),
-    }),
+    querystring: Type.Object(readParameters),
     headers: ReadHeaders,
-    produces: ["application/octet-stream", "application/json"],
+    documented: { params: KeyParameter, response: keyResponses },
   };
   app.get(ONE_KEY_ROUTE, { config: { scope: "read", checksKeys: true, cost: costOfRead }, schema }, async (request, reply) => {
     const { status, entry, read } = await readKey(deps, admission, request, (served) => reply.header(SERVED_HEADER, served));
@@ -134,7 +129,7 @@ async function readState(
 }
 
 function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
-  const common = { tags: ["kv"], params: KeyOfUrl, response: responses({ 200: WriteResponse }) };
+  const common = { tags: ["kv"], response: { 200: WriteResponse }, documented: { params: KeyParameter, response: writeResponses } };
   const respond = async (request: FastifyRequest, reply: FastifyReply, value: Buffer | null) => {
     const { status, body } = await writeKey(deps, admission, request, value);
     if (status !== 200) return reply.code(status).type("application/json; charset=utf-8").send(JSON.stringify(body));
@@ -149,6 +144,7 @@ function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admissio
       schema: {
         ...common,
         headers: PutHeaders,
+        operationId: "putKey",
         summary: "Write one key; the body is the value, of any content type",
         body: ValueBody,
       },
@@ -160,7 +156,7 @@ function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admissio
     ONE_KEY_ROUTE,
     {
       config: { scope: "write", checksKeys: true, cost: () => "shared" },
-      schema: { ...common, headers: WriteHeaders, summary: "Delete one key" },
+      schema: { ...common, headers: WriteHeaders, operationId: "deleteKey", summary: "Delete one key" },
     },
     (request, reply) => respond(request, reply, null),
   );

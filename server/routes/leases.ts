@@ -1,4 +1,5 @@
 /** Routes for leases: spec/LEASES.md. A key is attached to a lease by the command or the request that writes it. */
+
 import type { FastifyContextConfig, FastifyInstance, FastifyRequest } from "fastify";
 import { Type } from "typebox";
 import { MEMBERS_KEY } from "../../proposals/core/context.ts";
@@ -14,32 +15,32 @@ import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
 import { assertActive } from "./active.ts";
 import { checkLease, checkRenewal } from "./command-permissions.ts";
-import { cursorOf, keyOfCursor, limitOf } from "./pages.ts";
+import { cursorOf, keyOfCursor, limitOf, pageParameters } from "./pages.ts";
+import { ProposalHeaders, TimeoutHeaders } from "./schemas/headers.ts";
 import {
   GrantBody,
   GrantResponse,
+  LeaseParameter,
   LeaseResponse,
   LeasesResponse,
-  PageQuery,
-  ProposalHeaders,
   RenewResponse,
   RevokeResponse,
-  responses,
-  TimeoutHeaders,
-} from "./schemas.ts";
+} from "./schemas/leases.ts";
 
 export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const { replica } = deps;
   const tags = ["leases"];
   const write: FastifyContextConfig = { scope: "write", checksKeys: true, cost: () => "shared" };
-  const params = Type.Object({ id: Type.String() });
+  const params = LeaseParameter;
+  const querystring = Type.Object(pageParameters);
 
   const grantSchema = {
     tags,
+    operationId: "grantLease",
     summary: "Grant a lease",
     headers: ProposalHeaders,
     body: GrantBody,
-    response: responses({ 200: GrantResponse }),
+    response: { 200: GrantResponse },
   };
   // The schema is only documentation. The replica validates the TTL.
   const noCheck = () => () => true;
@@ -56,10 +57,11 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
 
   const renewSchema = {
     tags,
+    operationId: "renewLease",
     summary: "Renew a lease, which restarts its TTL",
     params,
     headers: TimeoutHeaders,
-    response: responses({ 200: RenewResponse }),
+    response: { 200: RenewResponse },
   };
   app.post("/v1/leases/:id/renew", { config: write, schema: renewSchema }, async (request) => {
     const input = { lease: leaseOfPath(request), timeoutMs: timeoutOf(request.headers) };
@@ -69,8 +71,9 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
 
   const revokeSchema = {
     tags,
+    operationId: "revokeLease",
     summary: "Revoke a lease. Its keys are deleted before the response",
-    ...{ params, headers: TimeoutHeaders, response: responses({ 200: RevokeResponse }) },
+    ...{ params, headers: TimeoutHeaders, response: { 200: RevokeResponse } },
   };
   app.delete("/v1/leases/:id", { config: write, schema: revokeSchema }, async (request) => {
     const input = { lease: leaseOfPath(request), timeoutMs: timeoutOf(request.headers) };
@@ -80,8 +83,9 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
 
   const oneSchema = {
     tags,
+    operationId: "getLease",
     summary: "A lease and its keys, as this replica knows them",
-    ...{ params, querystring: PageQuery, response: responses({ 200: LeaseResponse }) },
+    ...{ params, querystring, response: { 200: LeaseResponse } },
   };
   app.get("/v1/leases/:id", { config: { scope: "read", checksKeys: true }, schema: oneSchema }, async (request) => {
     const { limit, cursor = "" } = parseQuery(request.originalUrl, ["limit", "cursor"]);
@@ -94,9 +98,10 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
 
   const listSchema = {
     tags,
+    operationId: "listLeases",
     summary: "The leases that this replica knows",
-    querystring: PageQuery,
-    response: responses({ 200: LeasesResponse }),
+    querystring,
+    response: { 200: LeasesResponse },
   };
   app.get("/v1/leases", { config: { scope: "read" }, schema: listSchema }, async ({ originalUrl }) => {
     const { limit, cursor = "" } = parseQuery(originalUrl, ["limit", "cursor"]);

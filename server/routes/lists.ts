@@ -1,4 +1,5 @@
 /** Routes for all keys with a prefix: a page of them, their number, and their deletion. */
+
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
 import type { ListInput, ListPage } from "../../proposals/api.ts";
@@ -11,12 +12,13 @@ import { timeoutOf } from "../http/request-headers.ts";
 import { addDeletePrefixRoute } from "./delete-prefix.ts";
 import { MaxAgeMs, maxAgeOfQuery, readBounded, type Served } from "./max-age.ts";
 import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./pages.ts";
-import { ListResponse, responses, TimeoutHeaders } from "./schemas.ts";
+import { TimeoutHeaders } from "./schemas/headers.ts";
+import { ListResponse } from "./schemas/keys.ts";
 
 const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "maxAgeMs", "delimiter", "keysOnly", "countOnly"] as const;
 const LIST_MODES = ["local", "linearizable"] as const;
 
-const flag = (description: string) => Type.Optional(Type.Boolean({ default: false, description }));
+const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
 
 export function addListRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   addListRoute(app, deps, admission);
@@ -30,7 +32,9 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
     read: Type.Optional(
       Type.Union(
         LIST_MODES.map((mode) => Type.Literal(mode)),
-        { default: "local", description: "linearizable: the page has every write that was acknowledged, anywhere, before the request." },
+        {
+          description: "The default is local. linearizable: the page has every write that was acknowledged, anywhere, before the request.",
+        },
       ),
     ),
     maxAgeMs: Type.Optional(MaxAgeMs),
@@ -42,10 +46,11 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
   });
   const schema = {
     tags: ["kv"],
+    operationId: "listKeys",
     summary: "List the keys with a prefix in byte order, from this replica's state unless `read` or `maxAgeMs` demands more",
     querystring,
     headers: TimeoutHeaders,
-    response: responses({ 200: ListResponse }),
+    response: { 200: ListResponse },
   };
   app.get("/v1/kv", { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify }, async (request) => {
     const query = parseQuery(request.originalUrl, LIST_PARAMETERS);

@@ -18,7 +18,7 @@ import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end
 import { keyResponseOf, readKey, writeKey } from "./kv.ts";
 import { propose } from "./proposals.ts";
 import { readKeys } from "./reads.ts";
-import { MultiplexedBody, MultiplexedHeaders, MultiplexedResponse } from "./schemas.ts";
+import { MultiplexedBody, MultiplexedResponse } from "./schemas/multiplexed.ts";
 
 export const MULTIPLEXED_PATH = "/v1/joined";
 /** Advertises in every response how many requests this server accepts in one, so that clients need not probe for support. */
@@ -76,11 +76,11 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
 
   const schema = {
     tags: ["kv"],
+    operationId: "multiplex",
     summary: "Multiplex several key requests in one, each with its own response",
     description: `Each line of the response belongs to one request, and is sent as soon as that completes. \`alone\`: the response is too large for a line, so resend this request on its own.`,
-    headers: MultiplexedHeaders,
     body: MultiplexedBody,
-    response: { 200: { description: "One line for each request", content: { "application/x-ndjson": { schema: MultiplexedResponse } } } },
+    documented: { response: { 200: MultiplexedResponse } },
   };
   const options: RouteShorthandOptions = {
     // Each of the requests has its own cost and scope.

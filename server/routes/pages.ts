@@ -6,12 +6,12 @@ import { expected } from "../http/json.ts";
 
 const PAGE_DEFAULT = 100;
 
+/** No schema has a `default`, because generated clients would send it with every request. */
 export const pageParameters = {
   limit: Type.Optional(
     Type.Integer({
       minimum: 1,
-      default: PAGE_DEFAULT,
-      description: `A page has at most ${fixedLimits.listEntriesMax} keys, even if more are requested.`,
+      description: `The default is ${PAGE_DEFAULT}. A page has at most ${fixedLimits.listEntriesMax} entries, even if more are requested.`,
     }),
   ),
   cursor: Type.Optional(Type.String()),

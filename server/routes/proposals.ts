@@ -8,7 +8,8 @@ import { traceOf } from "../telemetry/trace.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { parseProposal, resultsOf, resultToJson } from "./commands.ts";
 import { firstInstance } from "./repeated.ts";
-import { ProposalBody, ProposalHeaders, ProposalResponse, responses } from "./schemas.ts";
+import { ProposalHeaders } from "./schemas/headers.ts";
+import { ProposalBody, ProposalResponse } from "./schemas/proposals.ts";
 
 export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   app.post(
@@ -17,10 +18,11 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
       config: { scope: "write", checksKeys: true, cost: () => "shared" },
       schema: {
         tags: ["kv"],
+        operationId: "propose",
         summary: "Order commands together at one point",
         headers: ProposalHeaders,
         body: ProposalBody,
-        response: responses({ 200: ProposalResponse }),
+        response: { 200: ProposalResponse },
       },
       // The schemas only document: commands.ts checks the body, and the results are plain JSON.
       validatorCompiler: () => () => true,

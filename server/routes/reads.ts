@@ -1,4 +1,5 @@
 /** `POST /v1/reads`: reads many keys at once, and also keys that a proxy would change in a path. */
+
 import type { FastifyInstance } from "fastify";
 import type { ReadMode } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -13,7 +14,8 @@ import type { RouteRequest } from "../http/request.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { maxAgeOf, readBounded } from "./max-age.ts";
 import { costOf, readModeOf } from "./read-mode.ts";
-import { ReadsBody, ReadsResponse, responses, TimeoutHeaders } from "./schemas.ts";
+import { TimeoutHeaders } from "./schemas/headers.ts";
+import { ReadsBody, ReadsResponse } from "./schemas/keys.ts";
 
 type Reads = { readonly keys: readonly Key[]; readonly mode: ReadMode; readonly maxAgeMs: number | null };
 type ReadKey = (key: Key, timeoutMs: number) => Promise<KeyState | null>;
@@ -27,10 +29,11 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
       config: { scope: "read", checksKeys: true, cost: () => "cheap" },
       schema: {
         tags: ["kv"],
+        operationId: "readKeys",
         summary: "Read several keys, each on its own",
         headers: TimeoutHeaders,
         body: ReadsBody,
-        response: responses({ 200: ReadsResponse }),
+        response: { 200: ReadsResponse },
       },
       // The schemas only document, as for proposals.
       validatorCompiler: () => () => true,

@@ -120,7 +120,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/reads",
     "/v1/joined",
     "/v1/kv",
-    "/v1/kv/{*}",
+    "/v1/kv/{key}",
     "/v1/leases",
     "/v1/leases/{id}",
     "/v1/leases/{id}/renew",

@@ -1,48 +1,88 @@
-/** /openapi.json says enough to call the API with, which is what the page at /docs does. */
+/** /openapi.json says enough to call the API with, from the page at /docs or from a generated client. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Secret } from "../../server/access/secret.ts";
+import { createConfig, lintFromString } from "@redocly/openapi-core";
+import { convertSchema, type Schema } from "../../server/routes/openapi/components.ts";
+import { nameOf, operationsOf, servedDocument } from "../support/openapi.ts";
 import { fakeApp } from "./fake-replica.ts";
 
-type Operation = {
-  readonly parameters?: readonly { readonly in: string; readonly name: string; readonly required?: boolean }[];
-  readonly requestBody?: { readonly content: Readonly<Record<string, object>> };
-  readonly security?: readonly object[];
-};
-type Document = {
-  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
-  readonly components: { readonly securitySchemes?: object };
-};
-
-async function documentOf(t: { after(end: () => unknown): void }): Promise<Document> {
-  const { app } = fakeApp({ tokens: [{ scope: "admin", token: new Secret("a".repeat(16)) }] });
-  t.after(() => app.close());
-  return (await app.inject({ url: "/openapi.json" })).json();
-}
-
-test("a token is required wherever one is needed, and nowhere else", async (t) => {
-  const { paths, components } = await documentOf(t);
-  assert.deepEqual(components.securitySchemes, { token: { type: "http", scheme: "bearer" } });
-  const open = Object.entries(paths).filter(([, operations]) => Object.values(operations).some(({ security }) => security === undefined));
-  assert.deepEqual(open.map(([path]) => path).sort(), ["/healthz", "/readyz"]);
+// Redocly's telemetry is in its CLI. This library has none.
+test("the document passes Redocly's recommended rules without a warning", async () => {
+  const config = await createConfig({ extends: ["recommended"] });
+  const lint = async (document: object) =>
+    (await lintFromString({ source: JSON.stringify(document), config })).map(
+      ({ ruleId, message, location }) => `${ruleId} at ${location[0]?.pointer}: ${message}`,
+    );
+  const document = await servedDocument();
+  assert.deepEqual(await lint(document), []);
+  assert.match((await lint({ ...document, servers: [] })).join(), /no-empty-servers/);
 });
 
-test("a value can be given as text or as a file", async (t) => {
-  const { paths } = await documentOf(t);
-  assert.deepEqual(paths["/v1/kv/{*}"]?.["put"]?.requestBody?.content, {
-    "text/plain": { schema: { type: "string" } },
-    "application/octet-stream": { schema: { type: "string", format: "binary" } },
+test("every route has an operation id, and named schemas for its JSON bodies", async () => {
+  for (const { method, path, operationId = "", requestBody, responses } of operationsOf(await servedDocument())) {
+    const route = `${method} ${path}`;
+    assert.match(operationId, /^[a-z][A-Za-z]+$/, `${route} needs an operationId`);
+    const success = Object.entries(responses).find(([status]) => status.startsWith("2"))?.[1];
+    assert.ok(success?.content, `${route} needs a schema in \`response\` or \`documented.response\``);
+    for (const body of [requestBody, ...Object.values(responses)]) {
+      const schema = body?.content?.["application/json"]?.schema;
+      assert.ok(schema === undefined || "$ref" in schema, `${route} has a JSON body whose schema has no title`);
+    }
+  }
+});
+
+test("the schemas have only forms that generators translate well", async () => {
+  const document = await servedDocument();
+  const named = new Set<unknown>(Object.values(document.components.schemas));
+  JSON.stringify(document, (key, schema) => {
+    const where = `${key}: ${JSON.stringify(schema)?.slice(0, 200)}`;
+    assert.notEqual(key, "anyOf", where);
+    if (schema?.type === "integer") assert.equal(schema.format, "int64", where);
+    if (schema?.properties !== undefined || schema?.oneOf !== undefined) assert.ok(named.has(schema), `it needs a title: ${where}`);
+    return schema;
   });
+  // A generated client sends every default, and `read` then conflicts with `maxAgeMs`.
+  const defaults = operationsOf(document).flatMap(({ parameters = [] }) => parameters.filter(({ schema }) => "default" in schema));
+  assert.deepEqual(
+    defaults.map(({ name }) => name),
+    ["Accept"],
+  );
 });
 
-test("every header that a route reads", async (t) => {
-  const { paths } = await documentOf(t);
+test("commands are a union that `kind` discriminates", async () => {
+  const { schemas } = (await servedDocument()).components;
+  const { propertyName, mapping } = (schemas["Command"] as Schema)["discriminator"] as { propertyName: string; mapping: object };
+  assert.deepEqual(Object.keys(mapping), ["set", "checkAndSet", "delete", "add", "get", "txn"]);
+  for (const [kind, reference] of Object.entries(mapping))
+    assert.deepEqual(schemas[nameOf(reference)]?.properties?.[propertyName]?.enum, [kind]);
+});
+
+test("two different schemas cannot share a title", () => {
+  const properties = { a: { title: "Same", type: "string" }, b: { title: "Same", type: "boolean" } };
+  assert.throws(() => convertSchema({ type: "object", properties }, {}), /two different schemas have the title Same/);
+});
+
+test("every route but the probes takes a token, which a server without tokens does not require", async () => {
+  for (const { path, security } of operationsOf(await servedDocument()))
+    assert.deepEqual(security, ["/healthz", "/readyz"].includes(path) ? [] : [{ token: [] }, {}], path);
+});
+
+test("a value can be given as a file or as text", async () => {
+  const { paths } = await servedDocument();
+  assert.deepEqual(Object.entries(paths["/v1/kv/{key}"]?.["put"]?.requestBody?.content ?? {}), [
+    ["application/octet-stream", { schema: { type: "string", format: "binary" } }],
+    ["text/plain", { schema: { type: "string" } }],
+  ]);
+});
+
+test("every header that a route reads", async () => {
+  const { paths } = await servedDocument();
   const headers = (path: string, method: string) =>
     paths[path]?.[method]?.parameters?.flatMap((each) => (each.in === "header" && each.required !== true ? [each.name] : []));
   const write = ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Idempotency-Key", "If-Match", "If-None-Match"];
-  assert.deepEqual(headers("/v1/kv/{*}", "put"), [...write, "Epoxy-Lease"]);
-  assert.deepEqual(headers("/v1/kv/{*}", "delete"), write);
-  assert.deepEqual(headers("/v1/kv/{*}", "get"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "If-None-Match"]);
+  assert.deepEqual(headers("/v1/kv/{key}", "put"), [...write, "Epoxy-Lease"]);
+  assert.deepEqual(headers("/v1/kv/{key}", "delete"), write);
+  assert.deepEqual(headers("/v1/kv/{key}", "get"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Accept", "If-None-Match"]);
   assert.deepEqual(headers("/v1/proposals", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster", "Idempotency-Key"]);
   assert.deepEqual(headers("/v1/reads", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster"]);
   assert.deepEqual(headers("/v1/instances/{name}/recover", "post"), ["Epoxy-Timeout-Ms", "Epoxy-Cluster"]);

@@ -9,7 +9,7 @@ import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
 import type { EntryOutcome, ReplicaId, Slot } from "../../protocol/types.ts";
 import type { AppDeps } from "../../server/http/app-deps.ts";
 import { commandToJson, parseProposal } from "../../server/routes/commands.ts";
-import { ProposalBody } from "../../server/routes/schemas.ts";
+import { ProposalBody } from "../../server/routes/schemas/proposals.ts";
 import { fc } from "../support/fast-check.ts";
 import { until } from "../support/steady-cluster.ts";
 import { anyCommandList } from "./arbitrary-commands.ts";

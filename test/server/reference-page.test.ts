@@ -32,7 +32,6 @@ test("every route", async (t) => {
       .filter(({ route, deprecated }) => !deprecated || listed.includes(route))
       .map(({ route }) => route)
       .filter((route) => !route.startsWith("HEAD "))
-      .map((route) => route.replace("{*}", "{key}"))
       .sort(),
   );
 });

@@ -1,4 +1,5 @@
 /** `GET /v1/watch`: executed changes of this replica, in its order, as server-sent events. */
+
 import type { OutgoingHttpHeaders, ServerResponse } from "node:http";
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
@@ -10,6 +11,8 @@ import { checkPermission } from "../../access/tokens.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { booleanOf, checkKey, expected, parseQuery } from "../../http/json.ts";
 import { assertActive } from "../active.ts";
+import { WatchHeaders } from "../schemas/headers.ts";
+import { WatchResponse } from "../schemas/keys.ts";
 import { createFreshness, type Freshness, type Mark, numberOf } from "./freshness.ts";
 import { createRecentChanges, type RecentChanges, streamName } from "./recent-changes.ts";
 import { createWatchBuffers, type WatchBuffers } from "./watch-buffers.ts";
@@ -61,9 +64,12 @@ export function addWatchRoute(app: FastifyInstance, deps: AppDeps): void {
   });
   const schema = {
     tags: ["kv"],
+    operationId: "watch",
     summary: "Executed changes of this replica, as server-sent events",
     description: `The last ${fixedLimits.changesKept} changes are kept, or ${fixedLimits.changesBytesKept / 1024 ** 2} MiB of them. \`put\` and \`delete\` are changes. \`gap\`: earlier changes are missing, since they are no longer kept or the last id is of another datacenter. \`cut\`: the client has read nothing for ${limits.watchSlowMs / 1000} s; nothing is lost when it reconnects with the last id. \`position\`: only carries an id to resume from, and is sent if the request accepts \`text/event-stream\` by name.`,
     querystring,
+    headers: WatchHeaders,
+    documented: { response: { 200: WatchResponse } },
   };
   app.get("/v1/watch", { config: { scope: "read", checksKeys: true }, schema, exposeHeadRoute: false }, async (request, reply) => {
     const { after = "", previous, progress, ...keys } = parseQuery(request.originalUrl, PARAMETERS);

@@ -1,0 +1,39 @@
+/** The schemas of health probes and of the instances of the log. */
+import { Type } from "typebox";
+import { Database, ReplicaStatus } from "./cluster.ts";
+import { described, ErrorDetails, InstanceName, open, orNull } from "./common.ts";
+
+export const HealthResponse = open("HealthResponse", { status: Type.String() });
+const texts = (description: string) => Type.Optional(Type.Array(Type.String(), { description }));
+const Readiness = open("Readiness", {
+  ready: Type.Boolean(),
+  id: orNull(Type.Integer()),
+  status: ReplicaStatus,
+  epoch: Type.Integer(),
+  store: Database,
+  reasons: texts("Why the replica cannot serve."),
+  warnings: texts("Problems that do not keep it from serving."),
+  excluded: texts("The problems that `exclude` has ignored."),
+  error: Type.Optional(ErrorDetails),
+});
+export const readinessResponses = { 200: Readiness, 503: described("The replica cannot serve", { "application/json": Readiness }) };
+
+export const InstanceParameter = Type.Object({ name: InstanceName });
+export const InstanceResponse = open("InstanceResponse", {
+  instance: InstanceName,
+  status: Type.String({ description: "initial, preaccepted, accepted, committed or executed" }),
+  epoch: Type.Integer(),
+  ballot: open("Ballot", { epoch: Type.Integer(), counter: Type.Integer(), replica: Type.Integer() }),
+  commands: orNull(Type.Array(open("LoggedCommand", { kind: Type.String() }, { additionalProperties: true })), {
+    description: "As in a proposal, or internal ones such as `grantLease`. null: this replica does not know them.",
+  }),
+  nop: Type.Boolean(),
+  deps: open(
+    "Dependencies",
+    { floor: Type.Array(InstanceName), explicit: Type.Array(InstanceName) },
+    { description: "In each column, all instances up to the one in `floor`, and those in `explicit`." },
+  ),
+  seq: orNull(Type.Integer()),
+  path: orNull(Type.String(), { description: "fast, slow or recovered" }),
+  resubmittedAs: Type.Optional(InstanceName),
+});

@@ -1,0 +1,82 @@
+/** The schemas for reading, writing, listing and watching keys. */
+import { Type } from "typebox";
+import { fixedLimits } from "../../../protocol/limits.ts";
+import { MaxAgeMs } from "../max-age.ts";
+import { READ_MODES } from "../read-mode.ts";
+import {
+  Cursor,
+  closed,
+  described,
+  ErrorDetails,
+  ErrorResponse,
+  InstanceName,
+  JsonBytes,
+  JsonValue,
+  LeaseId,
+  oneOfTexts,
+  open,
+  Version,
+} from "./common.ts";
+
+const Served = Type.String({ enum: ["local", "linearizable"], description: "How a read with `maxAgeMs` was served." });
+const served = { read: Type.Optional(Served) };
+const entry = { key: JsonBytes, value: JsonValue, version: Version, lease: Type.Optional(LeaseId) };
+const Binary = Type.String({ format: "binary" });
+const ETag = Type.String({ description: "The key's version, in quotes." });
+
+export const KeyParameter = Type.Object({
+  key: Type.String({ minLength: 1, description: `At most ${fixedLimits.keyBytesMax} bytes. It may contain slashes.` }),
+});
+export const readParameters = { read: Type.Optional(oneOfTexts(READ_MODES)), maxAgeMs: Type.Optional(MaxAgeMs) };
+const headersOfRead = { ETag, "Epoxy-Read": Served };
+export const keyResponses = {
+  // Generators decode the first media type, and several of them always send `Accept: application/json`.
+  200: described(
+    "The key as JSON if the header Accept names that, and otherwise the bytes of its value",
+    { "application/json": open("KeyResponse", { ...entry, value: JsonBytes, ...served }), "application/octet-stream": Binary },
+    headersOfRead,
+  ),
+  304: described("The key still has a version in If-None-Match", {}, headersOfRead),
+  404: described("The key is absent. `error.version` has its version", { "application/json": ErrorResponse }, { "Epoxy-Read": Served }),
+};
+
+/** The route takes any content type. Generators use the first one, and the page at /docs offers a text field for the second. */
+export const ValueBody = { content: { "application/octet-stream": { schema: Binary }, "text/plain": { schema: Type.String() } } };
+export const WriteResponse = open("WriteResponse", { version: Version, instance: InstanceName });
+const Refused = open("PreconditionFailed", { error: ErrorDetails, current: Type.Optional(JsonValue), version: Type.Optional(Version) });
+export const writeResponses = {
+  200: described("The key was written", { "application/json": WriteResponse }, { ETag }),
+  412: described("The condition was not met (`preconditionFailed`), or the lease does not exist (`leaseNotFound`)", {
+    "application/json": Refused,
+  }),
+};
+
+export const ReadsBody = closed("ReadsRequest", {
+  keys: Type.Array(JsonBytes, { minItems: 1, maxItems: fixedLimits.commandsMax }),
+  ...readParameters,
+});
+export const ReadsResponse = open("ReadsResponse", {
+  ...served,
+  entries: Type.Array(open("Entry", entry), {
+    description: "In the order of the requested keys. Each key is read on its own, so two entries may be from different moments.",
+  }),
+});
+export const ListResponse = open("ListResponse", {
+  ...served,
+  entries: Type.Optional(Type.Array(open("ListedEntry", { ...entry, value: Type.Optional(JsonBytes) }))),
+  folders: Type.Optional(Type.Array(JsonBytes, { description: "Each ends with the delimiter. As a prefix, it lists the next level." })),
+  count: Type.Optional(Type.Integer()),
+  cursor: Cursor,
+});
+export const DeletedResponse = open("DeletedResponse", { deleted: Type.Integer(), cursor: Cursor });
+
+const ChangedKey = open("ChangedKey", {
+  ...entry,
+  instance: InstanceName,
+  previous: Type.Optional(open("PreviousState", { value: JsonValue, version: Version })),
+});
+export const WatchResponse = described(
+  "A stream of server-sent events that does not end. The schema is that of the `data` of one `put` or `delete` event",
+  { "text/event-stream": ChangedKey },
+  { "Epoxy-Heartbeat-Ms": Type.Integer({ description: "An idle stream has a heartbeat about this often." }) },
+);

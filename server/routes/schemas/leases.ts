@@ -1,0 +1,23 @@
+/** The schemas of leases. */
+import { Type } from "typebox";
+import { defaultLimits } from "../../../protocol/limits.ts";
+import { Cursor, closed, JsonBytes, LeaseId, open } from "./common.ts";
+
+const description = "How long the lease lasts without a renewal.";
+const Ttl = Type.Integer({ description });
+export const LeaseParameter = Type.Object({ id: LeaseId });
+export const GrantBody = closed("GrantRequest", {
+  ttlMs: Type.Integer({ minimum: defaultLimits.leaseTtlMsMin, maximum: defaultLimits.leaseTtlMsMax, description }),
+});
+export const GrantResponse = open("GrantResponse", {
+  id: LeaseId,
+  ttlMs: Ttl,
+  tokenBase: Type.Integer({ description: "A key with this lease has the fencing token tokenBase + version." }),
+});
+export const RenewResponse = open("RenewResponse", { ttlMs: Ttl });
+export const RevokeResponse = open("RevokeResponse", {
+  ended: Type.Boolean({ description: "false: the lease had already expired or been revoked." }),
+});
+const lease = { id: LeaseId, ttlMs: Ttl, leftMs: Type.Integer({ description: "About how long it lasts if nobody renews it." }) };
+export const LeaseResponse = open("LeaseResponse", { ...lease, keys: Type.Array(JsonBytes), cursor: Cursor });
+export const LeasesResponse = open("LeasesResponse", { leases: Type.Array(open("Lease", lease)), cursor: Cursor });
