@@ -3,6 +3,7 @@
  * The clusters are warmed up by count, and then take turns while the others are paused. It prints Markdown tables, and writes the raw
  * figures as JSON and the chart as SVG. etcd comes from ETCD or PATH, or is built once. The data is in TMPDIR, which must be on a disk.
  *   --parts LIST        of machine, three (regions) and five (regions); default all
+ *   --only reads        only the reads under a write load, across regions. The defaults are then --pairs 3 and --warmup-writes 5000
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
  *   --seconds N         of each run on one machine, and 1.5 times as long across regions; default 2

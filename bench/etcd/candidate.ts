@@ -64,14 +64,14 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       if (leaderNow !== leader) plan.onIncident(`the leader changed from member ${leader + 1} to member ${leaderNow + 1} during a turn`);
       pause();
     },
-    async run({ generator: kind, operation, keysPerRequest, conflictShare, clients }, length) {
+    async run({ generator: kind, operation, keysPerRequest, conflictShare, readMode, intervalMs, writersEach, clients }, length) {
       const generator = generators[kind];
       if (generator === null) throw new RangeError("the Node service was not started");
       const { store, endpoints } = cluster;
       const load = { store, endpoints, clients: clients(endpoints.length), operation, keysPerRequest, conflictShare, ...length };
       const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
       const readings: CpuMs[] = [];
-      const measured = await generator.call(load, () =>
+      const measured = await generator.call({ ...load, readMode, intervalMs, writersEach }, () =>
         readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
       );
       const [before, after] = readings;

@@ -3,7 +3,7 @@ import type { Region } from "../../cli/dev/wan.ts";
 import { median } from "../paired/rounds.ts";
 import { limitMs, type RegionPart, regionNames, regionsOf } from "./network.ts";
 import { type CandidateId, type CpuMs, candidatesOf, nameOf, type Results, type Run, runsOf } from "./results.ts";
-import { batchKeys, countedBatches, onMachine, type Workload } from "./workloads.ts";
+import { batchKeys, countedBatches, onMachine, underWrites, type Workload } from "./workloads.ts";
 
 /** A figure of the part on one machine. `of` is NaN for a run that lacks it. */
 export type Figure = { readonly title: string; readonly workload: Workload; readonly digits: number; of(run: Run): number };
@@ -46,6 +46,19 @@ export function pairedRatios(results: Results, figure: Figure, candidate: Candid
   return runsOf(results, "machine", figure.workload, candidate)
     .flatMap((run) => references.filter(({ round }) => round === run.round).map((other) => figure.of(run) / figure.of(other)))
     .filter(Number.isFinite);
+}
+
+export function localShares(results: Results, part: RegionPart, candidate: CandidateId): number[] {
+  return runsOf(results, part, underWrites.bounded, candidate).flatMap(({ localShare }) => localShare ?? []);
+}
+
+/** The p50 of each run, divided by that of the local reads in the same turn. */
+export function multiplesOfLocal(results: Results, runs: readonly Run[]): number[] {
+  return runs.flatMap(({ part, candidate, round, leader, p50Ms }) =>
+    runsOf(results, part, underWrites.local, candidate)
+      .filter((local) => local.round === round && local.leader === leader)
+      .map((local) => p50Ms / local.p50Ms),
+  );
 }
 
 /** The mean over the regions of latency divided by the network's limit. */

@@ -6,11 +6,17 @@ export type Load = {
   readonly endpoints: readonly string[];
   /** Spread evenly over the endpoints, from the first. */
   readonly clients: number;
-  /** Writes and batches have new keys. Reads are linearizable, and of one key. */
+  /** Writes and batches have new keys. Reads are of one key. */
   readonly operation: "write" | "read" | "batch";
   readonly keysPerRequest: number;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
+  /** Without it, reads are linearizable. `local` is etcd's serializable read. `bounded` has `maxAgeMs=1000`, and only Epoxy has it. */
+  readonly readMode?: "local" | "bounded" | undefined;
+  /** In a timed run, each client begins one request in this interval, so that slow requests are as frequent as fast ones. */
+  readonly intervalMs?: number | undefined;
+  /** In a timed run, this many more clients at each endpoint write new keys. Their latencies are not measured. */
+  readonly writersEach?: number | undefined;
 } & Length;
 
 /** A number of successful requests, or a time. The ramp begins when every client has had a response, and is not measured. */
@@ -23,6 +29,8 @@ export type Measured = Latencies & {
   /** The failed attempts of the whole run, including its ramp. */
   readonly failed: number;
   readonly firstError: string;
+  /** The share of bounded reads that were served locally. Other runs do not have it. */
+  readonly localShare?: number;
   /** For each endpoint that had clients. Empty for a client library, which chooses its endpoint itself. */
   readonly endpoints: readonly Latencies[];
 };

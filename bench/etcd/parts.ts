@@ -8,7 +8,7 @@ import type { Length } from "./load.ts";
 import { leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
 import { nameOf, type Results, type Run } from "./results.ts";
 import type { Settings } from "./settings.ts";
-import { acrossRegions, countedBatches, onMachine, type Part, type Workload } from "./workloads.ts";
+import { acrossRegions, countedBatches, onMachine, type Part, underWrites, type Workload } from "./workloads.ts";
 
 export type Sitting = {
   readonly settings: Settings;
@@ -22,6 +22,8 @@ type Turn = Pick<Run, "part" | "round" | "leader"> & { readonly candidate: Candi
 
 /** A request across regions takes long, so a run needs more time for its percentiles. */
 const regionsTimeFactor = 1.5;
+/** A server's first bounded reads are linearizable, until its first barrier has completed. */
+const boundedRampSeconds = 1;
 /** The batches of one count of bytes, for each second of `--seconds`. */
 const countedBatchesPerSecond = 6;
 
@@ -67,10 +69,12 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
   const { candidates, settings } = sitting;
   const regions: readonly Region[] = regionsOf[part];
   const seconds = regionsTimeFactor * settings.seconds;
-  const workloads = Object.values(acrossRegions);
+  const all: Workload[] = [...(settings.only === null ? Object.values(acrossRegions) : []), ...Object.values(underWrites)];
+  // A baseline may be older than bounded reads.
+  const workloadsOf = ({ id }: Candidate) => all.filter(({ readMode }) => readMode !== "bounded" || id === "epoxy");
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
-      await warmUp(sitting, part, candidate, isWarm ? workloads : [onMachine.writes64, ...workloads]);
+      await warmUp(sitting, part, candidate, [...(isWarm ? [] : [onMachine.writes64]), ...workloadsOf(candidate)]);
       await candidate.useRelay();
     });
   }
@@ -79,9 +83,11 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
       for (const leader of candidate.id === "etcd" ? leadersOfRound(regions, round, settings.pairs) : [null]) {
         await candidate.takeTurn(leader === null ? 0 : regions.indexOf(leader), async () => {
           await candidate.delay(regions);
-          for (const workload of workloads) {
-            const measured = await run(sitting, { part, candidate, round, leader }, workload, { rampSeconds: seconds / 10, seconds });
-            checkDelayed(measured, regions);
+          for (const workload of workloadsOf(candidate)) {
+            const rampSeconds = Math.max(seconds / 10, workload.readMode === "bounded" ? boundedRampSeconds : 0);
+            const measured = await run(sitting, { part, candidate, round, leader }, workload, { rampSeconds, seconds });
+            // Local and bounded reads need no quorum.
+            if (workload.readMode === undefined) checkDelayed(measured, regions);
             sitting.record(measured);
           }
         });

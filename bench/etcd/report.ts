@@ -7,6 +7,7 @@ import {
   cpuMsPerKey,
   latencyMs,
   multipleOfLimit,
+  multiplesOfLocal,
   type Percentile,
   pairedRatios,
   rateOf,
@@ -19,7 +20,7 @@ import {
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
 import { goals } from "./targets.ts";
-import { acrossRegions, onMachine } from "./workloads.ts";
+import { acrossRegions, onMachine, readsBesideWrites, underWrites } from "./workloads.ts";
 
 type Row = readonly string[];
 
@@ -33,7 +34,7 @@ export function reportOf(results: Results): string {
     machine(results),
     cpuTime(results),
     cold(results),
-    ...regionParts.map((part) => regions(results, part)),
+    ...regionParts.flatMap((part) => [regions(results, part), reads(results, part)]),
     roundTrips(results),
     failures(results),
   ];
@@ -41,7 +42,8 @@ export function reportOf(results: Results): string {
 }
 
 function introduction({ command, startedAt, machine, versions, pairs, warmUp }: Results): string {
-  const warmed = `${formatNumber(warmUp.writes)} writes from 64 clients and ${formatNumber(warmUp.single)} from single clients`;
+  const single = warmUp.single === 0 ? "" : ` and ${formatNumber(warmUp.single)} from single clients`;
+  const warmed = `${formatNumber(warmUp.writes)} writes from 64 clients${single}`;
   return [
     `\`${command}\`, ${startedAt.slice(0, 10)}: ${machine}.`,
     `The stores are ${Object.values(versions).join("; ")}. Each was warmed up with ${warmed}.`,
@@ -121,6 +123,26 @@ function regions(results: Results, part: RegionPart): string | null {
     "etcd's leader moves on in each round, so its rows have fewer runs.",
   ].join(" ");
   return rows.length === 0 ? null : section(`${part === "three" ? "Three" : "Five"} regions`, text, head, [limits, ...rows], 2);
+}
+
+function reads(results: Results, part: RegionPart): string | null {
+  const all = regionsOf[part];
+  const rows = Object.values(underWrites).flatMap((workload) =>
+    seriesOf(results, part, workload).map((series, index) => {
+      const percents = series.runs.flatMap(({ localShare }) => (localShare === undefined ? [] : [100 * localShare]));
+      return [
+        index === 0 ? workload.title : "",
+        titleOf(results, series),
+        ...all.map((_, region) => percentiles.map((each) => formatNumber(latencyMs(series, region, each), 1)).join("/")),
+        spread(multiplesOfLocal(results, series.runs), 2),
+        percents.length === 0 ? "" : spread(percents, 1),
+      ];
+    }),
+  );
+  const { readersEach, intervalMs, writersEach } = readsBesideWrites;
+  const head = ["read", "store", ...all.map((region) => regionNames[region]), "p50 / local read", "served locally, %"];
+  const text = `Each region has p50/p99 in ms. It gets ${(readersEach * 1_000) / intervalMs} reads a second, while ${writersEach} clients in each region write other keys.`;
+  return section(`Reads under a write load in ${part} regions`, text, head, rows, 2);
 }
 
 function roundTrips({ roundTrips }: Results): string | null {

@@ -3,10 +3,13 @@ import { join, resolve } from "node:path";
 import { integer, numberOf } from "../../cli/context.ts";
 import { UsageError } from "../../cli/exit.ts";
 import { packageRoot } from "../../cli/package-root.ts";
+import { regionParts } from "./network.ts";
 import { type Part, parts, type WarmUpCounts } from "./workloads.ts";
 
 export type Settings = {
   readonly parts: readonly Part[];
+  /** Not null if only the reads under a write load are measured. */
+  readonly only: "reads" | null;
   readonly baseline: string | null;
   readonly pairs: number;
   readonly seconds: number;
@@ -20,6 +23,7 @@ type Options = { readonly [Name in keyof typeof optionTypes]?: string | undefine
 const text = { type: "string" } as const;
 export const optionTypes = {
   parts: text,
+  only: text,
   baseline: text,
   pairs: text,
   seconds: text,
@@ -36,19 +40,30 @@ export function settingsOf(options: Options): Settings {
   const other = Object.keys(options).find((name) => name !== "from");
   if (options.from !== undefined && other !== undefined) throw new UsageError(`--from measures nothing: leave out --${other}`);
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
+  const only = onlyOf(options);
+  const defaults = only === null ? { parts, pairs: "5", writes: "100000" } : { parts: regionParts, pairs: "3", writes: "5000" };
   return {
-    parts: partsOf(options.parts ?? parts.join(",")),
+    parts: partsOf(options.parts ?? defaults.parts.join(",")),
+    only,
     baseline: options.baseline ?? null,
-    pairs: integer("--pairs", options.pairs ?? "5", { min: 1, max: 100 }),
+    pairs: integer("--pairs", options.pairs ?? defaults.pairs, { min: 1, max: 100 }),
     seconds: numberOf("--seconds", options.seconds ?? "2", 0.1, 600),
     warmUp: {
-      writes: integer("--warmup-writes", options["warmup-writes"] ?? "100000", countRange),
-      single: integer("--warmup-single", options["warmup-single"] ?? "20000", countRange),
+      writes: integer("--warmup-writes", options["warmup-writes"] ?? defaults.writes, countRange),
+      single: only !== null ? 0 : integer("--warmup-single", options["warmup-single"] ?? "20000", countRange),
     },
     out: jsonFile("--out", options.out ?? join(packageRoot, ".epoxy", `etcd-${time}.json`)),
     from: options.from === undefined ? null : jsonFile("--from", options.from),
     port: integer("--port", options.port ?? "16100", { min: 1_024, max: 65_000 }),
   };
+}
+
+function onlyOf({ only, parts = "", "warmup-single": single }: Options): Settings["only"] {
+  if (only === undefined) return null;
+  if (only !== "reads") throw new UsageError(`--only takes reads, not ${JSON.stringify(only)}`);
+  if (parts.split(",").includes("machine")) throw new UsageError("--only reads measures across regions: leave machine out of --parts");
+  if (single !== undefined) throw new UsageError("--only reads has no single writers: leave out --warmup-single");
+  return only;
 }
 
 function partsOf(list: string): Part[] {

@@ -1,8 +1,20 @@
 /** The ratios that Epoxy aims at. */
 import type { Target } from "../paired/report.ts";
-import { bytesPerKey, type Figure, multipleOfLimit, type Percentile, pairedRatios, rateOf, singleCpu, singleP50 } from "./figures.ts";
+import {
+  bytesPerKey,
+  type Figure,
+  localShares,
+  multipleOfLimit,
+  multiplesOfLocal,
+  type Percentile,
+  pairedRatios,
+  rateOf,
+  singleCpu,
+  singleP50,
+} from "./figures.ts";
+import { type RegionPart, regionParts } from "./network.ts";
 import { type CandidateId, type Results, runsOf } from "./results.ts";
-import { acrossRegions, onMachine, type Workload } from "./workloads.ts";
+import { acrossRegions, onMachine, underWrites, type Workload } from "./workloads.ts";
 
 export type Goal = Target & {
   readonly title: string;
@@ -19,6 +31,7 @@ export const goals: readonly Goal[] = [
   toLimit(acrossRegions.conflicts, "p99Ms", 3.5),
   toLimit(acrossRegions.single, "p50Ms", 1.08),
   toLimit(acrossRegions.many, "p50Ms", 1.18),
+  ...regionParts.flatMap(boundedReads),
   toEtcd(singleP50, { bound: "at most", ratio: 2.1 }),
   toEtcd(singleCpu, { bound: "at most", ratio: 2.3 }),
   toEtcd(rateOf(onMachine.writes64), { bound: "at least", ratio: 0.9 }),
@@ -43,6 +56,26 @@ function toLimit(workload: Workload, percentile: Percentile, ratio: number): Goa
     ratio,
     ratios: (results, candidate) => runsOf(results, "three", workload, candidate).map((run) => multipleOfLimit(run, "three", percentile)),
   };
+}
+
+function boundedReads(part: RegionPart): Goal[] {
+  const title = `${part} regions, reads with ${underWrites.bounded.title}`;
+  return [
+    {
+      title: `${title}: served locally`,
+      reference: "all such reads",
+      bound: "at least",
+      ratio: 0.98,
+      ratios: (results, candidate) => localShares(results, part, candidate),
+    },
+    {
+      title: `${title}: p50`,
+      reference: "a local read",
+      bound: "at most",
+      ratio: 1.5,
+      ratios: (results, candidate) => multiplesOfLocal(results, runsOf(results, part, underWrites.bounded, candidate)),
+    },
+  ];
 }
 
 function toEtcd(figure: Figure, target: Target): Goal {

@@ -5,7 +5,7 @@ export const parts = ["machine", "three", "five"] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 
-export type Workload = Pick<Load, "operation" | "keysPerRequest" | "conflictShare"> & {
+export type Workload = Pick<Load, "operation" | "keysPerRequest" | "conflictShare" | "readMode" | "intervalMs" | "writersEach"> & {
   /** Identifies its runs in the JSON file. */
   readonly id: string;
   readonly title: string;
@@ -59,4 +59,21 @@ export const acrossRegions = {
     clients: (n) => 16 * n,
     warmUp: shareOfWrites(0.05),
   },
+} as const satisfies Record<string, Workload>;
+
+/** 100 reads a second in each region. The interval is longer than a linearizable read, so slow reads do not lower the rate. */
+export const readsBesideWrites = { readersEach: 25, intervalMs: 250, writersEach: 4 } as const;
+const { readersEach, ...pacing } = readsBesideWrites;
+const pacedReads = {
+  ...reads,
+  ...pacing,
+  clients: (members: number) => readersEach * members,
+  warmUp: (counts: WarmUpCounts) => Math.min(counts.writes, 10_000),
+};
+
+/** In the order of a turn. The bounded reads are last, because their barriers go on for a while. */
+export const underWrites = {
+  linearizable: { ...pacedReads, id: "region-read-linearizable", title: "linearizable", warmUp: shareOfWrites(0.05) },
+  local: { ...pacedReads, id: "region-read-local", title: "local (etcd: serializable)", readMode: "local" },
+  bounded: { ...pacedReads, id: "region-read-bounded", title: "maxAgeMs=1000", readMode: "bounded" },
 } as const satisfies Record<string, Workload>;

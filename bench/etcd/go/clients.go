@@ -16,8 +16,8 @@ var value = strings.Repeat("v", 64)
 // A client has one connection to one member, and one request in flight. Both stores get their usual Go library.
 type client interface {
 	write(ctx context.Context, key string) error
-	// read is linearizable.
-	read(ctx context.Context, key string) error
+	// read takes a readMode of ../load.ts. isLocal is true if a bounded read was served locally.
+	read(ctx context.Context, key, mode string) (isLocal bool, err error)
 	// batch writes all keys atomically.
 	batch(ctx context.Context, keys []string) error
 	close()
@@ -46,12 +46,16 @@ func (c etcdClient) write(ctx context.Context, key string) error {
 	return err
 }
 
-func (c etcdClient) read(ctx context.Context, key string) error {
-	response, err := c.etcd.Get(ctx, key)
-	if err == nil && len(response.Kvs) == 0 {
-		return fmt.Errorf("the key %s is absent", key)
+func (c etcdClient) read(ctx context.Context, key, mode string) (bool, error) {
+	var options []clientv3.OpOption
+	if mode == "local" {
+		options = append(options, clientv3.WithSerializable())
 	}
-	return err
+	response, err := c.etcd.Get(ctx, key, options...)
+	if err == nil && len(response.Kvs) == 0 {
+		return false, fmt.Errorf("the key %s is absent", key)
+	}
+	return false, err
 }
 
 func (c etcdClient) batch(ctx context.Context, keys []string) error {
@@ -71,11 +75,15 @@ type epoxyClient struct {
 }
 
 func (c epoxyClient) write(ctx context.Context, key string) error {
-	return c.send(ctx, http.MethodPut, "/v1/kv/"+key, "application/octet-stream", value)
+	_, err := c.send(ctx, http.MethodPut, "/v1/kv/"+key, "application/octet-stream", value)
+	return err
 }
 
-func (c epoxyClient) read(ctx context.Context, key string) error {
-	return c.send(ctx, http.MethodGet, "/v1/kv/"+key, "", "")
+var readQueries = map[string]string{"local": "?read=local", "bounded": "?maxAgeMs=1000"}
+
+func (c epoxyClient) read(ctx context.Context, key, mode string) (bool, error) {
+	header, err := c.send(ctx, http.MethodGet, "/v1/kv/"+key+readQueries[mode], "", "")
+	return header.Get("Epoxy-Read") == "local", err
 }
 
 func (c epoxyClient) batch(ctx context.Context, keys []string) error {
@@ -83,27 +91,28 @@ func (c epoxyClient) batch(ctx context.Context, keys []string) error {
 	for i, key := range keys {
 		commands[i] = `{"kind":"set","key":"` + key + `","value":"` + value + `"}`
 	}
-	return c.send(ctx, http.MethodPost, "/v1/proposals", "application/json", `{"commands":[`+strings.Join(commands, ",")+`]}`)
+	_, err := c.send(ctx, http.MethodPost, "/v1/proposals", "application/json", `{"commands":[`+strings.Join(commands, ",")+`]}`)
+	return err
 }
 
-func (c epoxyClient) send(ctx context.Context, method, path, contentType, body string) error {
+func (c epoxyClient) send(ctx context.Context, method, path, contentType, body string) (http.Header, error) {
 	request, err := http.NewRequestWithContext(ctx, method, c.endpoint+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if contentType != "" {
 		request.Header.Set("Content-Type", contentType)
 	}
 	response, err := c.transport.RoundTrip(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	content, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%d %.200s", response.StatusCode, content)
+		return nil, fmt.Errorf("%d %.200s", response.StatusCode, content)
 	}
-	return err
+	return response.Header, err
 }
 
 func (c epoxyClient) close() { c.transport.CloseIdleConnections() }

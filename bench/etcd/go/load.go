@@ -25,6 +25,9 @@ type load struct {
 	Operation      string
 	KeysPerRequest int
 	ConflictShare  float64
+	ReadMode       string
+	IntervalMs     int
+	WritersEach    int
 	Count          int
 	RampSeconds    float64
 	Seconds        float64
@@ -35,6 +38,7 @@ type loadResult struct {
 	Seconds    float64     `json:"seconds"`
 	Failed     int         `json:"failed"`
 	FirstError string      `json:"firstError"`
+	LocalShare *float64    `json:"localShare,omitempty"`
 	Endpoints  []latencies `json:"endpoints"`
 }
 
@@ -43,7 +47,7 @@ type generator struct{ runs int }
 
 type operation func(ctx context.Context, c client, newKey func() string) error
 
-func operationOf(l load) (operation, error) {
+func operationOf(l load, t *tally) (operation, error) {
 	switch l.Operation {
 	case "write":
 		return func(ctx context.Context, c client, newKey func() string) error {
@@ -54,7 +58,13 @@ func operationOf(l load) (operation, error) {
 		}, nil
 	case "read":
 		// run writes this key beforehand.
-		return func(ctx context.Context, c client, _ func() string) error { return c.read(ctx, readKey) }, nil
+		return func(ctx context.Context, c client, _ func() string) error {
+			isLocal, err := c.read(ctx, readKey, l.ReadMode)
+			if err == nil && l.ReadMode == "bounded" {
+				t.countBounded(isLocal)
+			}
+			return err
+		}, nil
 	case "batch":
 		return func(ctx context.Context, c client, newKey func() string) error {
 			keys := make([]string, l.KeysPerRequest)
@@ -69,20 +79,30 @@ func operationOf(l load) (operation, error) {
 
 func (g *generator) run(l load) (loadResult, error) {
 	g.runs++
-	operate, err := operationOf(l)
+	if l.Count > 0 {
+		l.IntervalMs, l.WritersEach = 0, 0
+	}
+	t := newTally(min(l.Clients, len(l.Endpoints)))
+	operate, err := operationOf(l, t)
 	if err != nil {
 		return loadResult{}, err
 	}
-	clients := make([]client, l.Clients)
+	clients := make([]client, l.Clients+l.WritersEach*len(l.Endpoints))
 	for i := range clients {
 		if clients[i], err = connect(l.Store, l.Endpoints[i%len(l.Endpoints)]); err != nil {
 			return loadResult{}, err
 		}
 		defer clients[i].close()
 	}
-	t := newTally(min(l.Clients, len(l.Endpoints)))
 	if l.Operation == "read" {
 		t.untilSuccess(0, func(ctx context.Context) error { return clients[0].write(ctx, readKey) })
+		// A linearizable read waits until the member has the key, which a local read could otherwise miss.
+		for _, c := range clients[:min(l.Clients, len(l.Endpoints))] {
+			t.untilSuccess(unmeasured, func(ctx context.Context) error {
+				_, err := c.read(ctx, readKey, "")
+				return err
+			})
+		}
 	}
 
 	// The requests that may still begin. A timed run sets it to 0 at its end.
@@ -101,8 +121,19 @@ func (g *generator) run(l load) (loadResult, error) {
 			defer isConnected()
 			newKey := keySequence(g.runs, i)
 			request := func(ctx context.Context) error { return operate(ctx, c, newKey) }
-			for remaining.Add(-1) >= 0 && t.untilSuccess(i%len(l.Endpoints), request) {
+			endpoint, interval := i%len(l.Endpoints), time.Duration(l.IntervalMs)*time.Millisecond
+			if i >= l.Clients {
+				endpoint, interval = unmeasured, 0
+				request = func(ctx context.Context) error { return c.write(ctx, newKey()) }
+			}
+			// The clients are spread evenly over the interval.
+			time.Sleep(interval * time.Duration(i) / time.Duration(l.Clients))
+			for next := time.Now(); remaining.Add(-1) >= 0 && t.untilSuccess(endpoint, request); {
 				isConnected()
+				if interval > 0 {
+					next = next.Add(interval)
+					time.Sleep(time.Until(next))
+				}
 			}
 		})
 	}

@@ -44,3 +44,32 @@ func TestWritesNewKeysByCountAndCountsFailures(t *testing.T) {
 		t.Errorf("two runs of 50 writes wrote %d keys", len(paths))
 	}
 }
+
+func TestBoundedReadsReportTheirLocalShareBesideWriters(t *testing.T) {
+	for served, want := range map[string]float64{"local": 1, "linearizable": 0} {
+		var mutex sync.Mutex
+		written := map[string]bool{}
+		server := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+			mutex.Lock()
+			defer mutex.Unlock()
+			if request.Method == http.MethodPut {
+				written[request.URL.Path] = true
+			} else if request.URL.RawQuery == "maxAgeMs=1000" {
+				response.Header().Set("Epoxy-Read", served)
+			}
+		}))
+		reads := load{Store: "epoxy", Endpoints: []string{server.URL}, Clients: 2, Operation: "read", ReadMode: "bounded", Count: 20}
+		result, err := new(generator).run(reads)
+		check(t, err)
+		if result.LocalShare == nil || *result.LocalShare != want || len(written) != 1 {
+			t.Errorf("%s: got %+v after %d writes", served, result, len(written))
+		}
+		reads.Count, reads.Seconds, reads.IntervalMs, reads.WritersEach = 0, 0.05, 10, 2
+		_, err = new(generator).run(reads)
+		check(t, err)
+		server.Close()
+		if len(written) < 3 {
+			t.Errorf("two writers and the setup wrote %d keys", len(written))
+		}
+	}
+}

@@ -12,6 +12,9 @@ import (
 // hangTimeout only guards against a hang: a client gives up after this long without a success.
 const hangTimeout = 3 * time.Minute
 
+// unmeasured stands for the endpoint of a request of which only the failures count.
+const unmeasured = -1
+
 type latencies struct {
 	Requests int     `json:"requests"`
 	P50Ms    float64 `json:"p50Ms"`
@@ -25,6 +28,8 @@ type tally struct {
 	began       time.Time
 	took        time.Duration
 	byEndpoint  [][]time.Duration
+	bounded     int
+	local       int
 	failed      int
 	firstError  string
 	fatal       error
@@ -55,10 +60,21 @@ func (t *tally) record(endpoint int, latency time.Duration, err error) (isFatal 
 		if latency > hangTimeout {
 			t.fatal = fmt.Errorf("a request has failed for %v: %w", hangTimeout, err)
 		}
-	} else if t.isMeasuring {
+	} else if t.isMeasuring && endpoint != unmeasured {
 		t.byEndpoint[endpoint] = append(t.byEndpoint[endpoint], latency)
 	}
 	return t.fatal != nil
+}
+
+func (t *tally) countBounded(isLocal bool) {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	if t.isMeasuring {
+		t.bounded++
+		if isLocal {
+			t.local++
+		}
+	}
 }
 
 func (t *tally) begin() {
@@ -91,6 +107,10 @@ func (t *tally) result() (loadResult, error) {
 	result := loadResult{latencies: summarize(slices.Concat(t.byEndpoint...)), Seconds: t.took.Seconds(), Failed: t.failed, FirstError: t.firstError}
 	for _, each := range t.byEndpoint {
 		result.Endpoints = append(result.Endpoints, summarize(each))
+	}
+	if t.bounded > 0 {
+		share := float64(t.local) / float64(t.bounded)
+		result.LocalShare = &share
 	}
 	return result, t.fatal
 }

@@ -7,7 +7,9 @@ import { type TestContext, test } from "node:test";
 import { chartOf } from "../../../bench/etcd/chart.ts";
 import { readResults, writeChart, writeResults } from "../../../bench/etcd/files.ts";
 import { findEtcd } from "../../../bench/etcd/programs.ts";
+import { reportOf } from "../../../bench/etcd/report.ts";
 import { settingsOf } from "../../../bench/etcd/settings.ts";
+import { packageRoot } from "../../../cli/package-root.ts";
 import { regionRunOf, resultsOf } from "./sample.ts";
 
 function newFolder(t: TestContext): string {
@@ -22,10 +24,25 @@ test("by default all parts run five times after the full warm-up, and parts alwa
   assert.deepEqual(settingsOf({ parts: "five,machine" }).parts, ["machine", "five"]);
 });
 
+test("--only reads runs the regions after a short warm-up", () => {
+  const { parts, pairs, warmUp } = settingsOf({ only: "reads" });
+  assert.deepEqual([parts, pairs, warmUp], [["three", "five"], 3, { writes: 5_000, single: 0 }]);
+});
+
+test("the stored results still print", () => {
+  for (const name of ["three", "five"]) {
+    const report = reportOf(readResults(join(packageRoot, "bench", "results", `etcd-${name}-regions.json`)));
+    assert.match(report, new RegExp(`### ${name} regions`, "i"));
+    assert.doesNotMatch(report, /NaN|undefined/);
+  }
+});
+
 test("a wrong option is refused by name", () => {
   for (const [options, message] of [
     [{ parts: "machine,four" }, /--parts has no part "four": choose from machine, three, five/],
     [{ parts: "" }, /--parts has no part ""/],
+    [{ only: "writes" }, /--only takes reads/],
+    [{ only: "reads", parts: "machine" }, /leave machine out of --parts/],
     [{ pairs: "0" }, /--pairs must be a whole number from 1/],
     [{ seconds: "soon" }, /--seconds must be a number/],
     [{ "warmup-writes": "1e5" }, /--warmup-writes must be a whole number/],

@@ -84,6 +84,21 @@ describe("the report", () => {
     );
   });
 
+  test("compares bounded reads with the local reads of the same turn", () => {
+    const readOf = (leader: "VA" | null, mode: string, p50Ms: number) => ({
+      ...regionRunOf(leader, `region-read-${mode}`, 0, [p50Ms, p50Ms, p50Ms]),
+      p50Ms,
+    });
+    const bounded = { ...readOf(null, "bounded", 0.6), localShare: 0.97 };
+    assertHasRows(
+      resultsOf([readOf(null, "local", 0.5), bounded, readOf("VA", "local", 0.4), readOf("VA", "linearizable", 60)]),
+      "| three regions, reads with maxAgeMs=1000: served locally | all such reads | 0.97 | at least 0.98: missed |",
+      "| three regions, reads with maxAgeMs=1000: p50 | a local read | 1.20 | at most 1.5: met |",
+      "| maxAgeMs=1000 | Epoxy | 0.6/1.2 | 0.6/1.2 | 0.6/1.2 | 1.20 | 97.0 |",
+      "| linearizable | etcd, leader in Virginia | 60.0/120.0 | 60.0/120.0 | 60.0/120.0 | 150.00 |  |",
+    );
+  });
+
   test("shows failed requests, also those of a warm-up, and incidents", () => {
     const results = resultsOf([runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })], { incidents: ["dc-1 died"] });
     assertHasRows(results, "| machine, batch, warm-up | Epoxy | 429 a\\|b c | 7 |", "**Incident.** dc-1 died");
