@@ -1,6 +1,7 @@
 /** The steps of the demo. Each checks what it prints, and throws DemoFailure if a check fails. */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ReadOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { ClusterResponse, ProposalResponse } from "../../epoxy-client/src/types.ts";
 import { apiUrl, host, peerUrl } from "../dev/layout.ts";
@@ -9,9 +10,11 @@ import { launcher } from "../package-root.ts";
 import { addClient, check, clientOf, DemoFailure, ms, percentile, type Stage, say, title } from "./stage.ts";
 import { startWriters } from "./writers.ts";
 
-const writesEach = 30;
+const writesEach = 10;
+const readsEach = 10;
+const maxAgeMs = 1_000;
 const contendedKeys = 200;
-const raceLanes = 8;
+const raceLanes = 16;
 const joinMs = 90_000;
 const pollMs = 100;
 const lockTtlSeconds = 5;
@@ -80,9 +83,36 @@ export async function raceForKeys(stage: Stage): Promise<void> {
   say(`   ${paths.fast} claims took one round trip, ${paths.slow + paths.recovered} had to be put in order with a second.`);
 }
 
+/** Looks up owners by linearizable reads, and by reads with a bounded age. */
+export async function readNearby(stage: Stage): Promise<void> {
+  title(`3. Who owns a key? With maxAgeMs: ${maxAgeMs}, each region reads its own store`);
+  // A datacenter starts to track its freshness with its first such read. After the pause, the bound covers every write of the race.
+  await Promise.all(stage.places.map(({ number }) => clientOf(stage, number).get("seat/0", { maxAgeMs })));
+  await sleep(1.1 * maxAgeMs);
+  for (const { number, name } of stage.places) {
+    const measure = async (options: ReadOptions) => {
+      const tookMs: number[] = [];
+      let local = 0;
+      for (let index = 0; index < readsEach; index++) {
+        const startedMs = performance.now();
+        const found = await clientOf(stage, number).get(`seat/${index}`, options);
+        tookMs.push(performance.now() - startedMs);
+        check(found?.value === stage.acknowledged.get(`seat/${index}`), `${name} reads the wrong owner of seat/${index}`);
+        if (found?.read === "local") local++;
+      }
+      return { median: ms(percentile(tookMs, 0.5)), local };
+    };
+    const [bounded, linearizable] = [await measure({ maxAgeMs }), await measure({})];
+    say(
+      `   ${name}: ${bounded.median} (${bounded.local} of ${readsEach} reads were local), against ${linearizable.median} for a linearizable read`,
+    );
+  }
+  say("   Each result includes every write that was acknowledged, anywhere, more than a second before.");
+}
+
 /** Adds a datacenter, only by a signal to the coordinator workflow. */
 export async function addDatacenter(stage: Stage): Promise<void> {
-  title("3. A datacenter joins while the others continue to write");
+  title("4. A datacenter joins while the others continue to write");
   const writers = startWriters(
     stage,
     stage.places.map(({ number }) => number),
@@ -162,7 +192,7 @@ async function readCluster(stage: Stage): Promise<ClusterResponse | null> {
 
 /** Ends a whole datacenter by `kill -9`, including its Redis, and starts it again. */
 export async function loseAndHeal(stage: Stage): Promise<void> {
-  title("4. A datacenter is lost: kill -9 of its servers, its worker and its Redis");
+  title("5. A datacenter is lost: kill -9 of its servers, its worker and its Redis");
   const victim = stage.places[1];
   if (victim === undefined) throw new DemoFailure("there is no second datacenter");
   const others = stage.places.map(({ number }) => number).filter((number) => number !== victim.number);
@@ -211,7 +241,7 @@ async function untilReady(stage: Stage, number: number): Promise<void> {
 
 /** Ends the holder of a lock by `kill -9`, so that it cannot give the lock back. */
 export async function passLock(stage: Stage): Promise<void> {
-  title("5. A lock passes to another datacenter when its holder is killed");
+  title("6. A lock passes to another datacenter when its holder is killed");
   const [here, there] = stage.places;
   if (here === undefined || there === undefined) throw new DemoFailure("there is no second datacenter");
   const client = clientOf(stage, there.number);
@@ -240,7 +270,7 @@ export async function passLock(stage: Stage): Promise<void> {
 
 /** Reads every acknowledged write at every datacenter. */
 export async function verifyAll(stage: Stage): Promise<void> {
-  title("6. Are all acknowledged writes there?");
+  title("7. Are all acknowledged writes there?");
   const expected = [...stage.acknowledged];
   for (const { number, name } of stage.places) {
     const client = clientOf(stage, number);

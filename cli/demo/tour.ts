@@ -10,9 +10,10 @@ import type { Died } from "../dev/supervised.ts";
 import { type ExitCode, exit } from "../exit.ts";
 import { note } from "../output.ts";
 import { createStage, DemoFailure, type Stage, say, title } from "./stage.ts";
-import { addDatacenter, loseAndHeal, passLock, raceForKeys, verifyAll, writeEverywhere } from "./steps.ts";
+import { addDatacenter, loseAndHeal, passLock, raceForKeys, readNearby, verifyAll, writeEverywhere } from "./steps.ts";
 
-const steps = [writeEverywhere, raceForKeys, addDatacenter, loseAndHeal, passLock, verifyAll];
+const steps = [writeEverywhere, raceForKeys, readNearby, addDatacenter, loseAndHeal, passLock, verifyAll];
+const regions = ["CA", "VA", "EU"] as const;
 
 type DemoOptions = { readonly port?: number; readonly stay: boolean; readonly verbose: boolean };
 
@@ -21,6 +22,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
   const invocation = invocationOf("demo");
   title("Epoxy: one key-value store in several datacenters, and no leader");
   say("   Each datacenter runs on this machine, with a Redis, a server and a worker. They share one Temporal.");
+  say("   Messages between them are delayed as between California (dc-1), Virginia (dc-2) and Ireland (dc-3).");
   const cluster = await start(options, signal, invocation);
   const stage = createStage(cluster, signal);
   let hasFailed = true;
@@ -31,7 +33,7 @@ export async function runDemo(options: DemoOptions): Promise<ExitCode> {
     const announce = async () => {
       const { port, folder } = cluster;
       title("The cluster stays up for you");
-      say(banner({ view: await cluster.describe(), port, folder, isTemporary: !hasFailed, regions: null }, invocation));
+      say(banner({ view: await cluster.describe(), port, folder, isTemporary: !hasFailed, regions: cluster.regions() }, invocation));
     };
     await stayUp(cluster, { signal, announce, printsOperations: true });
     return code;
@@ -50,7 +52,7 @@ async function start({ port, verbose }: DemoOptions, signal: AbortSignal, invoca
   const onDied = ({ name, how, tail }: Died) =>
     isUp || verbose ? note(`   ${name} ended unexpectedly (${how})${lastCause(tail)}`) : undefined;
   try {
-    const wanted = { ...(port === undefined ? {} : { port }), datacenters: 3 };
+    const wanted = { ...(port === undefined ? {} : { port }), datacenters: regions.length, regions };
     const cluster = await startCluster({ ...wanted, restart: true, signal, invocation }, { onProgress: progress.say, onDied });
     isUp = true;
     return cluster;

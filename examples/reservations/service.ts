@@ -22,6 +22,8 @@ type Reply = { readonly status: number; readonly body: object };
 
 const bodyBytesMax = 4_096;
 const forwardMs = 10_000;
+/** A request may be routed to an owner that lost its key at most this long ago. That owner does not serve it. */
+const routeMaxAgeMs = 1_000;
 /** A request is passed on once. */
 const FORWARDED = "reservations-forwarded-by";
 
@@ -46,9 +48,14 @@ export function createService({ name, datacenters, epoxy, lease }: ServiceOption
   }
 
   async function ownerOf(method: string, key: string): Promise<WireBytes | null> {
-    const owner = method === "PUT" ? name : await epoxy.getReservation(`actor/${key}`);
+    const owner = method === "PUT" ? name : await lookUp(`actor/${key}`);
     // An earlier process of this service may have left the key. It moves to the present lease.
     return owner === name ? (await epoxy.reserve(`actor/${key}`, name, { lease })).owner : owner;
+  }
+
+  async function lookUp(key: string): Promise<WireBytes | null> {
+    // The bounded read needs no round trip, but may miss an actor that was just created. So a 404 takes a linearizable read.
+    return (await epoxy.getReservation(key, { maxAgeMs: routeMaxAgeMs })) ?? (await epoxy.get(key))?.value ?? null;
   }
 
   async function forward(request: IncomingMessage, owner: string): Promise<Reply> {
