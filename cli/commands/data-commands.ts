@@ -39,10 +39,7 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--if-exists", "write only if the key exists")
     .option("--if-version <version>", "write only if the key has this version")
     .option("--lease <id>", "delete the key when this lease expires or is revoked; exit code 3 if it already has")
-    .addOption(
-      // A repetition would grant another lease, and so be another request under the same idempotency key.
-      new Option("--ttl <seconds>", "delete the key after this time, by granting a lease for it").conflicts(["lease", "idempotencyKey"]),
-    )
+    .addOption(new Option("--ttl <seconds>", "delete the key after this time, by granting a lease for it").conflicts("lease"))
     .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
     .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 60\n  epoxy put photo - < photo.jpg")
     .action(async (...all) => (await import("./put.ts")).put(...all));

@@ -17,6 +17,7 @@ import { createRequestKeys } from "./request-keys.ts";
 import { createReservations } from "./reservations.ts";
 import { createThrottle } from "./throttle.ts";
 import { call, type Transport } from "./transport.ts";
+import { createPutWithTtl } from "./ttl.ts";
 import { createUpdate } from "./update.ts";
 import { type EventOf, type WatchOptions, watch, watchNames } from "./watch.ts";
 
@@ -82,7 +83,6 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
   };
   const invoke: Invoke = (what) => call(transport, what);
   const commands = createCommands(invoke);
-  const { readKey, ...keys } = createKeys(invoke);
   const releasing = releasingTransport(transport, ports);
   const invokeRelease: Invoke = (what) => call(closing.signal.aborted ? releasing : transport, what);
   const { keepLease, ...leases } = createLeases({
@@ -92,6 +92,7 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
     timeoutDefaultMs: transport.timeoutMs,
     runtime,
   });
+  const { readKey, ...keys } = createKeys(invoke, createPutWithTtl(transport, leases));
   const holdings = createHoldings(transport, readKey);
   return {
     ...commands,

@@ -11,7 +11,7 @@ export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } f
 export type * from "./deprecated-types.ts";
 export { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
 export type { Holding, LockHandle } from "./holdings.ts";
-export type { Condition, ReadOptions } from "./keys.ts";
+export type { Condition, PutOptions, ReadOptions } from "./keys.ts";
 export type { Lease, LeaseHandle, LeaseOptions, LossReason } from "./leases.ts";
 export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
 export type { MaxAgeOption } from "./max-age.ts";

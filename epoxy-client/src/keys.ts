@@ -2,7 +2,18 @@
  * The client's calls that read and write one key. Proxies normalize paths: they decode them, merge slashes and resolve dots. So a key is
  * sent in the path only if normalization cannot change it, and otherwise in the body.
  */
-import { areSame, type Bytes, checkText, percentEncode, toPooledBytes, toShortWire, toWire, type WireBytes, wireOf } from "./bytes.ts";
+import {
+  areSame,
+  type Bytes,
+  checkText,
+  fromWire,
+  percentEncode,
+  toPooledBytes,
+  toShortWire,
+  toWire,
+  type WireBytes,
+  wireOf,
+} from "./bytes.ts";
 import {
   type CallOptions,
   callNames,
@@ -22,6 +33,7 @@ import { NothingHappened } from "./errors.ts";
 import { type MaxAgeOption, markedLinearizable, maxAgeOf, withFallback } from "./max-age.ts";
 import { checkOptions, type Names, reportNoCondition } from "./options.ts";
 import { type Call, type EndpointResponse, jsonWith, parseFailure } from "./outcome.ts";
+import { type PutWithTtl, type TtlOption, ttlOf } from "./ttl.ts";
 import type { CommandJson, KeyResponse, ProposalResponse, ReadMode, Served, WriteResponse } from "./types.ts";
 
 export type ReadOptions = CallOptions & MaxAgeOption & { readonly read?: ReadMode | undefined; readonly mustExist?: boolean | undefined };
@@ -32,6 +44,8 @@ export type Condition = {
   readonly ifVersion?: number | null | undefined;
 };
 
+export type PutOptions = WriteOptions & Condition & LeaseOption & TtlOption;
+
 /** A key that is absent has a version too: deleting it does not reset the version. */
 type Read = Pick<KeyResponse, "key" | "version" | "lease"> & { readonly value: WireBytes | null };
 export type Found = Read & Served & { readonly endpoint: string };
@@ -39,7 +53,7 @@ export type ReadKeyOptions = CallOptions & MaxAgeOption & { readonly read?: Read
 
 const readNames: Names<ReadOptions> = { ...callNames, read: true, maxAgeMs: true, mustExist: true };
 const conditionNames: Names<WriteOptions & Condition> = { ...writeNames, ifAbsent: true, ifExists: true, ifVersion: true };
-const putNames: Names<WriteOptions & Condition & LeaseOption> = { ...conditionNames, lease: true };
+const putNames: Names<PutOptions> = { ...conditionNames, lease: true, ttlMs: true };
 
 const entryOf = jsonWith<Read>("key", "value", "version");
 const entriesOf = jsonWith<Served & { entries: readonly Read[] }>("entries");
@@ -51,11 +65,24 @@ function plainPath(key: Bytes | WireBytes): string | null {
   return typeof text === "string" && /^[A-Za-z0-9_.~-]+$/.test(text) && !isDotSegment(text) ? `/v1/kv/${text}` : null;
 }
 
-export function createKeys(invoke: Invoke) {
+export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
   const readKey = async (key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Found> => invoke(reading(key, options));
-  const write = (call: string, key: Bytes | WireBytes, value: Uint8Array | null, options: WriteOptions & Condition & LeaseOption) => {
+  const write = (call: string, key: Bytes | WireBytes, value: Uint8Array | null, options: PutOptions) => {
     if (Object.hasOwn(options, "ifVersion") && conditionOf(options) === undefined) reportNoCondition(call);
-    return invoke(writing(key, value, options));
+    const ttlMs = value === null ? undefined : ttlOf(options);
+    if (value === null || ttlMs === undefined) return invoke(writing(key, value, options));
+    // Copies, because the program may reuse its buffers while the lease is granted.
+    const [wire, bytes] = [toWire(key), Uint8Array.from(value)];
+    const { ifAbsent, ifExists, ifVersion } = options;
+    return putWithTtl(
+      {
+        ttlMs,
+        content: [fromWire(wire), bytes, fromWire(String(conditionOf(options)))],
+        write: (given) => invoke(writing(wire, bytes, { ...given, ifAbsent, ifExists, ifVersion })),
+        currentLease: async (given) => (await readKey(wire, { ...given, read: "local", maxAttempts: 1 })).lease,
+      },
+      options,
+    );
   };
   return {
     readKey,
@@ -76,11 +103,7 @@ export function createKeys(invoke: Invoke) {
       throw new NothingHappened({ ...error, status: 404, endpoint, details, answer: { error } });
     },
     /** @throws NothingHappened `preconditionFailed`, with the value of the key, if the condition is not met */
-    async put(
-      key: Bytes | WireBytes,
-      value: Bytes | WireBytes,
-      options: WriteOptions & Condition & LeaseOption = {},
-    ): Promise<WriteResponse> {
+    async put(key: Bytes | WireBytes, value: Bytes | WireBytes, options: PutOptions = {}): Promise<WriteResponse> {
       checkOptions("put", options, putNames);
       return write("put", key, toPooledBytes(value, "a value"), options);
     },

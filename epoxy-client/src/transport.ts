@@ -103,14 +103,14 @@ function isVerdict({ status, code }: RequestError): boolean {
 }
 
 /** The refusal says nothing about the earlier attempt, but it explains why the retry did not help. */
-function stillUnknown(earlier: OutcomeUnknown, refusal: RequestError): OutcomeUnknown {
+export function stillUnknown(earlier: OutcomeUnknown, refusal: RequestError): OutcomeUnknown {
   return new OutcomeUnknown(
     { ...earlier, message: `${earlier.message}. A later attempt was refused: ${refusal.message}` },
     { cause: refusal },
   );
 }
 
-function remember(unsettled: Transport["unsettled"], key: string, outcome: OutcomeUnknown): void {
+export function remember(unsettled: Transport["unsettled"], key: string, outcome: OutcomeUnknown): void {
   unsettled.set(key, outcome);
   if (unsettled.size > unsettledMax) unsettled.delete(unsettled.keys().next().value);
 }

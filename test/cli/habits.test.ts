@@ -55,7 +55,6 @@ const refused: readonly (readonly [string, RegExp])[] = [
   ["put k", /give - as the value/],
   ["put k v --ttl 1", /from 2 to 3600/],
   ["put k v --ttl 9 --lease 1", /cannot be used with/],
-  ["put k v --ttl 9 --idempotency-key 1", /cannot be used with/],
   ["put k v --ttl 9 --if-version x", /whole number/],
   ["lease grant 60 --ttl 9", /give the TTL once/],
   ["member add dc-4 --peer-urls=http://p:4", /Use --peer-url URL/],

@@ -29,3 +29,16 @@ test("a lease is granted, given a key, renewed, listed and revoked", async (t) =
   assert.equal((await run("list")).stdout, "");
   assert.equal((await run("grant", "--ttl", "1")).code, 2);
 });
+
+test("put --ttl combines with a condition and an idempotency key", async (t) => {
+  const { places } = await servedCluster(t);
+  const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env });
+  const put = (idempotencyKey: string) => at("put", "k", "v", "--ttl", "600", "--if-absent", "--idempotency-key", idempotencyKey);
+  const first = await put("first");
+  assert.equal(first.code, 0, first.stderr);
+  assert.equal((await put("first")).stdout, first.stdout);
+  assert.equal((await put("second")).code, 3);
+  const { lease } = JSON.parse((await at("get", "k", "--json")).stdout);
+  assert.match((await at("lease", "list")).stdout, new RegExp(`^${lease}\t600\t\\d+\n$`));
+  assert.equal((await at("put", "k", "v", "--ttl", "600", "--lease", lease)).code, 2);
+});

@@ -1,6 +1,6 @@
-/** Keys with leases: they exist while their lease is valid, and are gone once it was revoked. */
+/** Keys with leases: they exist while their lease is valid, and are gone once it was revoked. Keys with a TTL: they outlive it, and expire. */
 import type { Client } from "../../../epoxy-client/src/client.ts";
-import { type Actor, attempt, listing, shortTimeout, type Work } from "./work.ts";
+import { type Actor, attempt, insist, listing, shortTimeout, type Work } from "./work.ts";
 
 export const leases: Actor = async (work) => {
   const revoked: string[] = [];
@@ -12,8 +12,9 @@ export const leases: Actor = async (work) => {
     }
   };
   // The long lease outlives snapshot transfers and restarts.
-  await Promise.all([lane("short", 4_000, 3), lane("long", 60_000, 100)]);
+  const [checkExpiry] = await Promise.all([keysWithTtl(work), lane("short", 4_000, 3), lane("long", 60_000, 100)]);
   return async (client) => {
+    await checkExpiry(client);
     const stored = await listing(work.stack, client, work.prefix);
     for (const key of revoked) if (stored.has(key)) work.stack.violation(`${key} exists after its lease was revoked`);
   };
@@ -44,3 +45,47 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
   }
   return (await attempt(lease.end())).status === "ok";
 }
+
+/** Guards against a hang only: a healed cluster deletes a key within its TTL and 5 s. */
+const EXPIRY_MS = 120_000;
+
+const keysWithTtl: Actor = async (work) => {
+  const { stack, rng } = work;
+  const prefix = `${work.prefix}ttl/`;
+  const refused: string[] = [];
+  for (let round = 0; await work.rest(1_500); round++) {
+    const [key, ttlMs, client] = [`${prefix}${round}`, rng.pick([2_000, 6_000]), work.client()];
+    const options = rng.chance(0.5) ? { ttlMs, idempotencyKey: key } : { ttlMs };
+    const put = (by: Client) => attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
+    let sinceStartMs = stack.runtime.stopwatch();
+    let written = await put(client);
+    if (written.status === "fail" && options.idempotencyKey !== undefined && (await work.rest(4_000))) {
+      // Nothing was written, so the TTL counts from the start of the retry.
+      sinceStartMs = stack.runtime.stopwatch();
+      written = await put(client);
+    }
+    stack.count(`put with ttlMs: ${written.status}`);
+    if (written.status === "fail") refused.push(key);
+    if (written.status !== "ok") continue;
+    await work.rest(ttlMs);
+    const read = await attempt(client.get(key));
+    // The 2 % are for clock drift, as for the holder of a lease.
+    if (read.status === "ok" && sinceStartMs() < 0.98 * ttlMs) {
+      stack.count("ttl: key checked");
+      if (read.value === null) stack.violation(`${key} is gone ${sinceStartMs()} ms after a put with a TTL of ${ttlMs} ms began`);
+    }
+    if (options.idempotencyKey === undefined) continue;
+    const again = await put(work.client());
+    if (again.status === "ok" ? again.value.instance !== written.value.instance : again.error.code === "idempotencyKeyReused")
+      stack.violation(`the retry of the put of ${key} did not get the first response`);
+  }
+  return async (client) => {
+    const passedMs = stack.runtime.stopwatch();
+    for (const key of refused) {
+      const [read] = (await insist(stack, () => client.propose([{ kind: "get", key }]))).results;
+      if (read?.ok === true && read.value != null) stack.violation(`${key} exists after its put ended with NothingHappened`);
+    }
+    for (; (await listing(stack, client, prefix)).size > 0; await stack.runtime.sleep(500))
+      if (passedMs() > EXPIRY_MS) return stack.violation(`keys with a TTL under ${prefix} do not expire`);
+  };
+};

@@ -1,0 +1,129 @@
+/**
+ * `put` with `ttlMs`: grants a lease that is never renewed in the background, and writes the key with it.
+ *
+ * The lease id is part of the write, so a retry with the same idempotency key must use the same lease. The grant therefore has an
+ * idempotency key too, derived from the whole request. If the lease expires before the write is executed, the write is recorded as
+ * `leaseNotFound` and can never be applied. It then starts over as the next generation, whose idempotency keys are derived in the same way.
+ * Every retry passes through the same generations, so at most one of them writes.
+ */
+import { kindOf } from "./bytes.ts";
+import { type CallOptions, callOptionsOf, jsonBody, keyedCall, type LeaseOption, type WriteOptions } from "./commands.ts";
+import { NothingHappened, OutcomeUnknown } from "./errors.ts";
+import { jsonWith } from "./outcome.ts";
+import { call, remember, stillUnknown, type Transport } from "./transport.ts";
+import type { WriteResponse } from "./types.ts";
+
+export type TtlOption = {
+  /** The key is deleted after this time, from 2,000 to 3,600,000. It gets a lease of its own, so this cannot be combined with `lease`. */
+  readonly ttlMs?: number | undefined;
+};
+
+export type TtlWrite = {
+  readonly ttlMs: number;
+  /** The key, value and condition, which tell this request from any other. */
+  readonly content: readonly Uint8Array[];
+  write(options: WriteOptions & { readonly lease: string }): Promise<WriteResponse>;
+  /** The lease that the key has in the nearest datacenter. */
+  currentLease(options: CallOptions): Promise<string | undefined>;
+};
+export type PutWithTtl = (what: TtlWrite, options: WriteOptions) => Promise<WriteResponse>;
+
+type Leases = Record<"renewLease" | "revokeLease", (id: string, options: CallOptions) => Promise<boolean>>;
+
+/** Every retry of the request is refused in the same way, so no other call can have written the key with this lease. */
+const finalRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused", "badRequest", "tooLarge", "forbidden"]);
+/** The timeout for revoking the lease of a call that was aborted or has timed out. */
+const lateRevokeMs = 1_000;
+
+/** @throws TypeError */
+export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
+  if (ttlMs === undefined || ttlMs === null) return undefined;
+  if (!Number.isInteger(ttlMs))
+    throw new TypeError(`ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : kindOf(ttlMs)}`);
+  if (lease !== undefined && lease !== null) throw new TypeError("ttlMs grants a lease itself: leave out either lease or ttlMs");
+  return ttlMs;
+}
+
+export function createPutWithTtl(transport: Transport, leases: Leases): PutWithTtl {
+  const { unsettled } = transport;
+  return async (what, options) => {
+    const key = options.idempotencyKey == null ? undefined : String(options.idempotencyKey);
+    const earlier = unsettled.get(key);
+    try {
+      const written = await writeGenerations(transport, leases, what, { ...callOptionsOf(options), idempotencyKey: key });
+      unsettled.delete(key);
+      return written;
+    } catch (error) {
+      if (key === undefined) throw error;
+      // As for any write, the refusal of a retry does not settle the unknown outcome of an earlier call.
+      const isRefusal = error instanceof NothingHappened && error.code !== "preconditionFailed" && error.code !== "badRequest";
+      const thrown = isRefusal && earlier !== undefined ? stillUnknown(earlier, error) : error;
+      if (thrown instanceof OutcomeUnknown) remember(unsettled, key, earlier ?? thrown);
+      throw thrown;
+    }
+  };
+}
+
+async function writeGenerations(transport: Transport, leases: Leases, what: TtlWrite, options: WriteOptions): Promise<WriteResponse> {
+  const { timeoutMs = transport.timeoutMs, signal, idempotencyKey } = options;
+  const passedMs = transport.runtime.stopwatch();
+  const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
+  const derived = idempotencyKey === undefined ? undefined : derivedKeys(idempotencyKey, what);
+  for (let generation = 0; ; generation++) {
+    const request = {
+      method: "POST",
+      path: "/v1/leases",
+      ...jsonBody({ ttlMs: what.ttlMs }),
+      take: jsonWith<{ id: string }>("id"),
+    } as const;
+    const grant = keyedCall(request, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
+    const { id: lease } = await call(transport, { ...grant, canMultiplex: false }).catch(notWritten);
+    try {
+      // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call has written the key too.
+      if (derived !== undefined && (await what.currentLease(left()).catch(() => undefined)) !== lease)
+        await leases.renewLease(lease, left()).catch(notWritten);
+      return await what.write({ ...left(), lease, idempotencyKey: generation === 0 ? idempotencyKey : derived?.(`put-${generation}`) });
+    } catch (error) {
+      if (!(error instanceof NothingHappened)) throw error;
+      if (error.code === "leaseNotFound") continue;
+      if (derived === undefined || finalRefusals.has(error.code)) await revokeUnused(leases, lease, left());
+      throw error;
+    }
+  }
+}
+
+/** A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does not wait for the response. */
+async function revokeUnused(leases: Leases, lease: string, left: CallOptions & { readonly timeoutMs: number }): Promise<void> {
+  const isOver = left.timeoutMs <= 0 || left.signal?.aborted === true;
+  const revoked = leases.revokeLease(lease, isOver ? { timeoutMs: lateRevokeMs } : left).catch(() => false);
+  if (!isOver) await revoked;
+}
+
+/** Whatever became of the lease, the write was not sent. */
+function notWritten(error: unknown): never {
+  if (!(error instanceof OutcomeUnknown)) throw error;
+  throw new NothingHappened(
+    { ...error, message: `the key was not written, because its lease was not confirmed (${error.code}): try again` },
+    { cause: error },
+  );
+}
+
+/** They begin with the given key, shortened to leave room, so the hash only has to tell apart requests that share that beginning. */
+function derivedKeys(idempotencyKey: string, { ttlMs, content }: TtlWrite): (step: string) => string {
+  const hash = hashOf([new TextEncoder().encode(`${ttlMs} ${idempotencyKey}`), ...content]);
+  return (step) => `${idempotencyKey.slice(0, 200)}/ttl/${hash}/${step}`;
+}
+
+/** Two 32-bit multiplicative hashes, because Web Crypto is missing on pages without HTTPS. Retries depend on it, so it must never change. */
+function hashOf(parts: readonly Uint8Array[]): string {
+  let [low, high] = [0x811c9dc5, 0x9e3779b9];
+  const add = (number: number) => {
+    low = Math.imul(low ^ number, 0x01000193);
+    high = Math.imul(high ^ (high >>> 15) ^ number, 0x85ebca6b);
+  };
+  for (const part of parts) {
+    add(part.length);
+    for (const byte of part) add(byte);
+  }
+  return [high, low].map((half) => (half >>> 0).toString(16).padStart(8, "0")).join("");
+}
