@@ -61,7 +61,7 @@ export const acrossRegions = {
   },
 } as const satisfies Record<string, Workload>;
 
-/** 100 reads a second in each region. The interval is longer than a linearizable read, so slow reads do not lower the rate. */
+/** 100 reads a second in each region. The interval is longer than a linearizable read of Epoxy, so its slow reads do not lower the rate. */
 export const readsBesideWrites = { readersEach: 25, intervalMs: 250, writersEach: 4 } as const;
 const { readersEach, ...pacing } = readsBesideWrites;
 const pacedReads = {
