@@ -4,7 +4,8 @@ import { withClientOptions } from "../client-options.ts";
 
 const lockHelp = `
 Everything from the command's name on belongs to the command. The variable EPOXY_LOCK_TOKEN has the
-fencing token, which grows with each holder.
+fencing token, which grows with each holder. EPOXY_LOCK_LEASE has the holder's lease, and
+EPOXY_LOCK_SLOT its slot in a semaphore, counted from 0.
 
 Signals are passed on to the command's whole process group, and the lock is held until all of its
 processes have exited. They get SIGTERM when the lock may soon be lost, and SIGKILL when it may be
@@ -32,8 +33,16 @@ export function registerLeaseCommands(program: Command): void {
     .description("run a command while holding a lock; exits with the command's code, or with 3 if the lock is not free")
     .option("--wait <seconds>", "how long to wait for the lock, also during an outage (default: until it is free)")
     .option("--ttl <seconds>", "how long the lock outlives this process if it is killed (default: 15)")
+    .option("--limit <holders>", "make it a semaphore for this many holders (default: 1)")
+    .option("--ordered", "wait in a queue, and be served in the order of arrival")
+    .option("--owner <text>", "what epoxy lock-status shows (default: HOST:PID with --limit or --ordered, otherwise locked)")
     .addHelpText("after", lockHelp)
     .action(async (...all) => (await import("./lock.ts")).lock(...all));
+  withClientOptions(program.command("lock-status <key>"))
+    .description("show who holds a lock or semaphore, and who waits in its queue")
+    .option("--base64", "the key is given in base64")
+    .addHelpText("after", "\nExample:\n  epoxy lock-status nightly-report")
+    .action(async (...all) => (await import("./lock-status.ts")).lockStatus(...all));
   const lease = program.command("lease").description("grant, renew, revoke and list leases, with which keys expire");
   withClientOptions(lease.command("grant [seconds]"))
     .description("grant a lease and print its id")

@@ -1,16 +1,29 @@
 /** `epoxy lock`: a command that runs only while its lock is held. */
 import type { StdioOptions } from "node:child_process";
-import { constants } from "node:os";
+import { constants, hostname } from "node:os";
 import { type Client, type LockHandle, type LossReason, NothingHappened, type RequestError } from "../../epoxy-client/src/client.ts";
-import { numberOf, withClient } from "../context.ts";
-import { CommandError, type ExitCode, exit, messageOf } from "../exit.ts";
+import { limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/lock-keys.ts";
+import { integer, numberOf, withClient } from "../context.ts";
+import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
 import { type Job, startJob } from "../job.ts";
 import { note, quote } from "../output.ts";
 import { ttlOf } from "./lease.ts";
 
-type Options = { readonly wait?: string; readonly ttl?: string };
-type Run = { readonly client: Client; readonly key: string; readonly command: readonly string[]; readonly stdio: StdioOptions };
+type Options = {
+  readonly wait?: string;
+  readonly ttl?: string;
+  readonly limit?: string;
+  readonly ordered?: boolean;
+  readonly owner?: string;
+};
+type Run = {
+  readonly client: Client;
+  readonly key: string;
+  readonly limit: number;
+  readonly command: readonly string[];
+  readonly stdio: StdioOptions;
+};
 
 /** How often the lock's validity is checked once its signal has been aborted. */
 const pollMs = 50;
@@ -29,15 +42,49 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
   process.on("SIGUSR1", () => undefined);
   // A closed standard error must not end this process while the command runs.
   process.stderr.on("error", () => undefined);
+  const mode = modeOf(key, options);
+  const waiting = abortOnSignals(mode.ordered ? ["SIGHUP", "SIGINT", "SIGTERM"] : []);
   try {
-    const lockOptions = { ...waitMs, ...ttlOf(options.ttl), onRetry: createWaitReporter(key) };
+    const lockOptions = { ...waitMs, ...ttlOf(options.ttl), ...mode, signal: waiting.signal, onRetry: createWaitReporter(key) };
+    const code = await client.lock(key, lockOptions, (held) => {
+      waiting.signal.throwIfAborted();
+      // `run` installs its own listeners first, so that no signal meets the default action in between.
+      const running = run({ client, key, limit: mode.limit, command, stdio: stdioOf() }, held);
+      waiting.stop();
+      return running;
+    });
     // A command may end with any code.
-    return (await client.lock(key, lockOptions, (held) => run({ client, key, command, stdio: stdioOf() }, held))) as ExitCode;
+    return code as ExitCode;
   } catch (error) {
+    if (waiting.signal.aborted) return (128 + constants.signals[waiting.signal.reason as NodeJS.Signals]) as ExitCode;
     if (error instanceof NothingHappened && error.code === "held") throw new CommandError(error.message, exit.conditionNotMet);
     throw error;
+  } finally {
+    waiting.stop();
   }
 });
+
+/** @throws UsageError */
+function modeOf(key: string, { limit: given = "1", ordered = false, owner }: Options) {
+  const limit = integer("--limit", given, { min: 1, max: limitMax });
+  // Scripts may rely on the value of a plain lock's key, so it changes only with --owner.
+  if (limit === 1 && !ordered) return { limit, ordered, owner };
+  const bytes = Buffer.byteLength(key);
+  if (bytes < 1 || bytes > nameBytesMax)
+    throw new UsageError(`with --limit or --ordered, the key must have 1 to ${nameBytesMax} bytes, not ${bytes}`);
+  return { limit, ordered, owner: owner ?? `${hostname()}:${process.pid}` };
+}
+
+/** A waiter that is stopped leaves the queue first. Otherwise its entry would block the others until its lease expires. */
+function abortOnSignals(names: readonly NodeJS.Signals[]): { readonly signal: AbortSignal; stop(): void } {
+  const controller = new AbortController();
+  const abort = (name: NodeJS.Signals) => controller.abort(name);
+  for (const name of names) process.on(name, abort);
+  const stop = () => {
+    for (const name of names) process.off(name, abort);
+  };
+  return { signal: controller.signal, stop };
+}
 
 /** Reports each kind of error at most once a minute. */
 function createWaitReporter(key: string): (error: RequestError) => void {
@@ -49,7 +96,7 @@ function createWaitReporter(key: string): (error: RequestError) => void {
   };
 }
 
-async function run({ client, key, command, stdio }: Run, { signal, isValid, token }: LockHandle): Promise<number> {
+async function run({ client, key, limit, command, stdio }: Run, { signal, isValid, token, lease, slot }: LockHandle): Promise<number> {
   const loss = () => `lost the lock ${quote(key)}: ${(signal.reason as LossReason).message}`;
   if (signal.aborted) throw new CommandError(`${loss()}. The command was not started`);
   let job: Job | undefined;
@@ -65,15 +112,14 @@ async function run({ client, key, command, stdio }: Run, { signal, isValid, toke
   signal.addEventListener("abort", stop, { once: true });
   for (const name of forwarded) process.on(name, forward);
   try {
-    job = startJob(command, { stdio, env: { ...process.env, EPOXY_LOCK_TOKEN: String(token) }, onLeftovers });
-    const first = leaseOf(client, key);
+    const env = { ...process.env, EPOXY_LOCK_TOKEN: String(token), EPOXY_LOCK_LEASE: lease.id, EPOXY_LOCK_SLOT: String(slot) };
+    job = startJob(command, { stdio, env, onLeftovers });
     const code = await job.done;
     signal.removeEventListener("abort", stop);
     // Many programs exit with 0 on SIGTERM, and half a job must not look like a whole one.
     if (signal.aborted) return code || exit.error;
     // The client checks the key only once a second, so it may have missed a loss just before the end.
-    const [before, after] = await Promise.all([first, leaseOf(client, key)]);
-    if (after === undefined || (after !== null && (before === undefined || before === after))) return code;
+    if (!(await isLost(client, key, { limit, slot, lease: lease.id }))) return code;
     note(`epoxy: lost the lock ${quote(key)} while the command ran: the key was deleted or overwritten, or its lease was revoked`);
     return code || exit.error;
   } finally {
@@ -83,10 +129,15 @@ async function run({ client, key, command, stdio }: Run, { signal, isValid, toke
   }
 }
 
-/** null: the key is absent or has no lease. undefined: the read failed. */
-async function leaseOf(client: Client, key: string): Promise<string | null | undefined> {
-  return client.get(key, { timeoutMs: confirmTimeoutMs }).then(
-    (found) => found?.lease ?? null,
-    () => undefined,
+/** A failed read proves nothing. */
+async function isLost(
+  client: Client,
+  key: string,
+  { limit, slot, lease }: { limit: number; slot: number; lease: string },
+): Promise<boolean> {
+  const keys = limit === 1 ? [key] : [numberedKey(key, "slot", slot), key];
+  return Promise.all(keys.map((each) => client.get(each, { timeoutMs: confirmTimeoutMs }))).then(
+    ([leased, marker]) => leased?.lease !== lease || (limit > 1 && marker?.value !== markerOf(limit)),
+    () => false,
   );
 }

@@ -1,35 +1,44 @@
 /** Acquires a lock or leadership: writes the key with a new lease if it is absent, and otherwise waits out other holders and outages. */
 import { kindOf, type WireBytes } from "./bytes.ts";
-import { type CallOptions, type CommandOptions, callOptionsOf, type LeaseOption } from "./commands.ts";
-import { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
-import { followKey, type Reader } from "./follow-key.ts";
+import { type CommandOptions, callOptionsOf, type LeaseOption } from "./commands.ts";
+import { OutcomeUnknown } from "./errors.ts";
 import type { Held, Holdings, LockHandle } from "./holdings.ts";
 import type { KeptLease, LeaseOptions } from "./leases.ts";
-import { backoffAfter, isOutage, latestOf, type RetryOption } from "./outages.ts";
-import type { Transport } from "./transport.ts";
+import { limitIn } from "./lock-keys.ts";
+import {
+  clearMarker,
+  hasNoLease,
+  heldError,
+  isKeyExpired,
+  spreadMs,
+  type Txn,
+  untilFewerSlots,
+  untilUnlocked,
+  type Watcher,
+} from "./lock-waits.ts";
+import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
 import type { Expect, ProposalResponse, ResultJson } from "./types.ts";
-import { onAbort } from "./waiting.ts";
 
 export type ElectOptions = LeaseOptions &
   RetryOption & {
     /** How long to wait for another holder or an outage; 0 for a single attempt. By default the call waits until it has the key. */
     readonly waitMs?: number | undefined;
+    /** Waits in a queue, and is served in the order of arrival among the waiters that have this option. */
+    readonly ordered?: boolean | undefined;
   };
-export type Acquirer = {
-  readonly transport: Transport;
+export type Acquirer = Watcher & {
   readonly holdings: Holdings;
-  readonly readKey: Reader;
+  readonly txn: Txn;
+  /** Like `txn`, but it still works while the client closes. */
+  readonly txnOnRelease: Txn;
   keepLease(options: LeaseOptions): Promise<KeptLease>;
   checkAndSet(key: WireBytes, expect: Expect, newValue: WireBytes, options: CommandOptions & LeaseOption): Promise<ProposalResponse>;
 };
-type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
-
-/** Jitter against a thundering herd: all waiters learn at the same moment that the key is free. */
-const spreadMs = 100;
+export type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
 export async function acquire(acquirer: Acquirer, wanted: Wanted, options: ElectOptions): Promise<LockHandle> {
-  const { transport, holdings, readKey } = acquirer;
+  const { transport, holdings } = acquirer;
   const { runtime, closed } = transport;
   const { key, kind } = wanted;
   const call = callOptionsOf(options);
@@ -39,8 +48,13 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, options: Elect
   try {
     for (let failures = 0; ; ) {
       let attempt: Attempt;
+      let isSemaphore: boolean;
       try {
         attempt = await claim.attempt();
+        const limit = attempt.result?.ok === false && "current" in attempt.result ? limitIn(attempt.result.current ?? null) : null;
+        isSemaphore = limit !== null;
+        // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
+        if (limit !== null && (await clearMarker(acquirer.txn, key, limit, call))) continue;
       } catch (error) {
         if (leftMs() <= 0 || !(isOutage(error, claim.hasResponded()) || isKeyExpired(error))) throw error;
         options.onRetry?.(error);
@@ -51,8 +65,10 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, options: Elect
       const { own, result } = attempt;
       if (result?.ok === true && !own.lease.signal.aborted) return holdings.add({ ...own, key, kind, version: Number(result.version) });
       if (result?.ok === false && result.error === "expectedValueDoesNotMatch") {
-        if (leftMs() > 0) await untilFree(acquirer, key, leftMs(), { signal: call.signal, onRetry: options.onRetry });
-        else throw heldError(key, result.current, await hasNoLease(readKey, key, result.version, call));
+        if (leftMs() <= 0) throw heldError(key, result.current, !isSemaphore && (await hasNoLease(acquirer, key, result.version, call)));
+        const wait = { ms: leftMs(), signals: [call.signal], onRetry: options.onRetry };
+        await (isSemaphore ? untilFewerSlots(acquirer, key, 1, wait) : untilUnlocked(acquirer, key, wait));
+        if (leftMs() > 0) await runtime.sleep(Math.min(leftMs(), runtime.random() * spreadMs), [call.signal, closed]);
       } else {
         // The lease was lost before the write's response arrived. If the write was applied, revoking the lease frees the key.
         await claim.abandon();
@@ -66,7 +82,7 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, options: Elect
 }
 
 /** Digits as text are accepted, because the value often comes from an environment variable. @throws TypeError */
-function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): number {
+export function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): number {
   if (!Number.isNaN(Number(waitMs))) return Number(waitMs);
   const given = typeof waitMs === "number" ? "NaN" : kindOf(waitMs);
   throw new TypeError(`waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`);
@@ -107,48 +123,4 @@ function createClaim({ transport, holdings, keepLease, checkAndSet }: Acquirer, 
       }
     },
   };
-}
-
-/** The outage or a pause outlasted the idempotency key. The write can no longer be applied, and its result can no longer be learned. */
-function isKeyExpired(error: unknown): error is RequestError {
-  return error instanceof RequestError && latestOf(error).code === "idempotencyKeyExpired";
-}
-
-/** Returns when the key is absent, after `ms`, when the signal is aborted, or when the client is closed. */
-async function untilFree(
-  { transport, readKey }: Acquirer,
-  key: WireBytes,
-  ms: number,
-  { signal, onRetry }: Pick<CallOptions, "signal"> & RetryOption,
-): Promise<void> {
-  const { runtime } = transport;
-  if (signal?.aborted === true) return;
-  const over = new AbortController();
-  const stop = () => over.abort();
-  // A timer runs for at most 24 days. The caller then retries and keeps waiting.
-  const cancels = [runtime.after(ms, stop), ...(signal === undefined ? [] : [onAbort(signal, stop)])];
-  try {
-    for await (const { value, lease } of followKey(transport, readKey, key, { signal: over.signal, onRetry, hasResponded: true })) {
-      if (value === null) break;
-      if (lease === undefined) onRetry?.(heldError(key, value, true));
-    }
-    await runtime.sleep(runtime.random() * spreadMs, [over.signal, transport.closed]);
-  } finally {
-    for (const cancel of cancels) cancel();
-  }
-}
-
-/** Only improves a message, so it makes one local read and treats a failure or another version as "no". */
-async function hasNoLease(readKey: Reader, key: WireBytes, version: number, { signal }: CallOptions): Promise<boolean> {
-  const found = await readKey(key, { read: "local", maxAttempts: 1, timeoutMs: 1_000, signal }).catch(() => null);
-  return found?.version === version && found.lease === undefined;
-}
-
-function heldError(key: WireBytes, current: WireBytes | null, isPermanent: boolean): NothingHappened {
-  const name = JSON.stringify(key);
-  const message = isPermanent
-    ? `${name} exists without a lease, so it will not expire: delete the key if no process uses it`
-    : `another client holds ${name}: wait longer, or try again later`;
-  const details = isPermanent ? { current, hasLease: false } : { current };
-  return new NothingHappened({ code: "held", message, status: null, endpoint: "", details });
 }

@@ -94,15 +94,17 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
   });
   const { readKey, ...keys } = createKeys(invoke, createPutWithTtl(transport, leases));
   const holdings = createHoldings(transport, readKey);
+  const lists = createLists(invoke);
+  const writes = { checkAndSet: commands.checkAndSet, txn: commands.txn, txnOnRelease: createCommands(invokeRelease).txn };
   return {
     ...commands,
     ...keys,
     update: createUpdate({ readKey, ...keys }, transport.timeoutMs, runtime),
     ...createReservations({ readKey, ...commands }, { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length }, runtime),
     ...leases,
-    ...createElections({ transport, holdings, keepLease, readKey, checkAndSet: commands.checkAndSet }),
+    ...createElections({ transport, holdings, keepLease, readKey, listAll: lists.listAll, ...writes }),
     ...createAdministration(invoke, endpoints),
-    ...createLists(invoke),
+    ...lists,
     /**
      * Streams the changes in the order in which one datacenter executes them. The watch ends only when `signal` is aborted or the client is
      * closed. A broken stream resumes after its last event.

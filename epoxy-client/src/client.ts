@@ -9,11 +9,14 @@ export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./bytes.ts
 export type { Cache, CacheOptions } from "./cache.ts";
 export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./commands.ts";
 export type * from "./deprecated-types.ts";
+export type { LockOptions } from "./elections.ts";
 export { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
 export type { Holding, LockHandle } from "./holdings.ts";
 export type { Condition, PutOptions, ReadOptions } from "./keys.ts";
 export type { Lease, LeaseHandle, LeaseOptions, LossReason } from "./leases.ts";
 export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
+export { type LockKey, parseLockKey } from "./lock-keys.ts";
+export type { LockStatus } from "./lock-status.ts";
 export type { MaxAgeOption } from "./max-age.ts";
 export type { Reservation, ReserveOptions } from "./reservations.ts";
 export type * from "./types.ts";

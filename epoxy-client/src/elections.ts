@@ -1,22 +1,34 @@
 /** Locks and leader election: keys with one holder at a time, until it releases them or dies. */
-import { type Acquirer, acquire, type ElectOptions } from "./acquire.ts";
-import { type Bytes, type WireBytes, wireOf } from "./bytes.ts";
+import { type Acquirer, acquire, type ElectOptions, type Wanted } from "./acquire.ts";
+import { acquireShared } from "./acquire-shared.ts";
+import { type Bytes, fromWire, kindOf, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
 import { followKey } from "./follow-key.ts";
 import type { Holding, LockHandle } from "./holdings.ts";
 import type { HandleMethod } from "./leases.ts";
+import { limitIn, limitMax, nameBytesMax } from "./lock-keys.ts";
+import { type LockStatus, readStatus } from "./lock-status.ts";
 import { checkOptions, type Names } from "./options.ts";
 import type { RetryOption } from "./outages.ts";
 
+export type LockOptions = ElectOptions & {
+  /** How many clients may hold the name at once, from 1 to 500. Above 1 it is a semaphore. Default: 1. */
+  readonly limit?: number | undefined;
+  /** Names this holder or waiter in `lockStatus`. Default: "locked". */
+  readonly owner?: string | undefined;
+};
 type Work<T> = (held: LockHandle) => T | Promise<T>;
 
-const electNames: Names<ElectOptions> = { ...callNames, ttlMs: true, waitMs: true, onRetry: true };
+const electNames: Names<ElectOptions> = { ...callNames, ttlMs: true, waitMs: true, onRetry: true, ordered: true };
+const lockNames: Names<LockOptions> = { ...electNames, limit: true, owner: true };
 
 export function createElections(acquirer: Acquirer) {
   const { transport, holdings, readKey } = acquirer;
   async function elect(name: Bytes | WireBytes, value: Bytes | WireBytes, options: ElectOptions = {}): Promise<LockHandle> {
     checkOptions("elect", options, electNames);
-    return holdings.track(acquire(acquirer, { key: wireOf(name, "a key"), value: wireOf(value, "a value"), kind: "leadership" }, options));
+    return holdings.track(
+      acquireAs(acquirer, { key: wireOf(name, "a key"), value: wireOf(value, "a value"), kind: "leadership" }, 1, options),
+    );
   }
   return {
     /**
@@ -37,14 +49,16 @@ export function createElections(acquirer: Acquirer) {
     /**
      * Runs `work` while holding the lock: `lock(name, work)` or `lock(name, options, work)`. `work` must stop when its `signal` is aborted,
      * and send its fencing `token` to the protected resource, since no lock can stop a process that resumes after a pause.
-     * @throws NothingHappened `held` if another client still holds the lock after `waitMs`. The last error if an outage lasts until then
+     * @throws NothingHappened `held` if another client still holds the lock after `waitMs`. The last error if an outage lasts until then.
+     * `limitMismatch` if the semaphore is held with another `limit`
      */
-    async lock<T>(name: Bytes | WireBytes, ...given: [work: Work<T>] | [options: ElectOptions, work: Work<T>]): Promise<T> {
-      const [options, work] = given.length === 1 ? [{}, given[0]] : given;
-      checkOptions("lock", options, electNames);
+    async lock<T>(name: Bytes | WireBytes, ...given: [work: Work<T>] | [options: LockOptions, work: Work<T>]): Promise<T> {
+      const [options, work]: [LockOptions, Work<T>] = given.length === 1 ? [{}, given[0]] : given;
+      checkOptions("lock", options, lockNames);
       if (typeof work !== "function") throw new TypeError("lock needs the function that runs under the lock: lock(name, options, work)");
       const run = async () => {
-        const held = await acquire(acquirer, { key: wireOf(name, "a key"), value: "locked", kind: "lock" }, options);
+        const wanted = { key: wireOf(name, "a key"), value: wireOf(options.owner ?? "locked", "owner"), kind: "lock" } as const;
+        const held = await acquireAs(acquirer, wanted, options.limit ?? 1, options);
         try {
           return await work(held);
         } finally {
@@ -54,5 +68,27 @@ export function createElections(acquirer: Acquirer) {
       };
       return holdings.track(run());
     },
+    /**
+     * Who holds a lock, a semaphore or a leadership, and who waits in its queue. It needs only permission to read.
+     * @throws NothingHappened
+     */
+    async lockStatus(name: Bytes | WireBytes, options: CallOptions = {}): Promise<LockStatus> {
+      checkOptions("lockStatus", options, callNames);
+      return readStatus(acquirer, wireOf(name, "a key"), callOptionsOf(options));
+    },
   };
+}
+
+/** @throws TypeError */
+function acquireAs(acquirer: Acquirer, wanted: Wanted, limit: number, options: ElectOptions): Promise<LockHandle> {
+  const ordered = options.ordered ?? false;
+  if (typeof ordered !== "boolean") throw new TypeError(`ordered must be true or false, not ${kindOf(ordered)}`);
+  if (!Number.isInteger(limit) || limit < 1 || limit > limitMax)
+    throw new TypeError(`limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : kindOf(limit)}`);
+  if (limitIn(wanted.value) !== null) throw new TypeError(`the value ${wanted.value} is reserved for semaphores: choose another one`);
+  if (limit === 1 && !ordered) return acquire(acquirer, wanted, options);
+  const { length } = fromWire(wanted.key);
+  if (length < 1 || length > nameBytesMax)
+    throw new TypeError(`the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`);
+  return acquireShared(acquirer, wanted, { limit, ordered }, options);
 }

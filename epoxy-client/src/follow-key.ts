@@ -71,14 +71,19 @@ function isSameState(a: KeyState, b: KeyState): boolean {
 }
 
 type Seen = KeyState | "gap" | "progress";
-type Watched = { readonly key: WireBytes; readonly signal: AbortSignal | undefined; readonly isLegacy: boolean };
+type Watched = {
+  readonly key: WireBytes;
+  readonly signal: AbortSignal | undefined;
+  readonly isLegacy: boolean;
+  readonly isPrefix?: boolean;
+};
 
 /**
- * The events of the key at one datacenter, starting with a gap.
+ * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter, starting with a gap.
  *
  * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other endpoints
  */
-async function* eventsAt(transport: Transport, url: string, { key, signal, isLegacy }: Watched): AsyncGenerator<Seen> {
+export async function* eventsAt(transport: Transport, url: string, { key, signal, isLegacy, isPrefix }: Watched): AsyncGenerator<Seen> {
   const { runtime, endpoints } = transport;
   const pinned = { ...transport, maxAttempts: 1, endpoints: { ...endpoints, order: () => [url] } };
   const leaving = new AbortController();
@@ -87,7 +92,7 @@ async function* eventsAt(transport: Transport, url: string, { key, signal, isLeg
   const common = { gapFirst: true, signal: leaving.signal };
   const events: AsyncGenerator<WatchEvent | ProgressEvent> = isLegacy
     ? watch(pinned, { ...common, prefix: key })
-    : watch(pinned, { ...common, key, progress: true });
+    : watch(pinned, { ...common, ...(isPrefix ? { prefix: key } : { key }), progress: true });
   try {
     for (;;) {
       // The timeout runs only while we wait for the stream, so that a slow consumer is not taken for a partition.
@@ -95,7 +100,7 @@ async function* eventsAt(transport: Transport, url: string, { key, signal, isLeg
       const { done, value } = await events.next().finally(cancel);
       if (done === true) break;
       if (value.event === "gap" || value.event === "progress") yield value.event;
-      else if (areSame(value.data.key, key)) yield value.data;
+      else if (isPrefix || areSame(value.data.key, key)) yield value.data;
     }
   } finally {
     unsubscribe?.();

@@ -6,7 +6,7 @@
  */
 import type { WireBytes } from "./bytes.ts";
 import type { CallOptions } from "./commands.ts";
-import type { Reader } from "./follow-key.ts";
+import type { KeyState, Reader } from "./follow-key.ts";
 import type { KeptLease, Lease, LeaseHandle } from "./leases.ts";
 import type { Transport } from "./transport.ts";
 import type { ReadMode } from "./types.ts";
@@ -22,6 +22,10 @@ export type Holding = Pick<Lease, "signal" | "isSure" | "end"> & {
  */
 export type LockHandle = Holding &
   Pick<LeaseHandle, "isValid"> & {
+    /** The lease of this holder. Keys that are written with it are deleted when the lock is released or expires. */
+    readonly lease: LeaseHandle;
+    /** Which slot of a semaphore this is, from 0 to below its limit. It is 0 for a lock. */
+    readonly slot: number;
     /**
      * Releases the lock, or resigns the leadership. If this fails, the key expires with its lease.
      * @throws NothingHappened, OutcomeUnknown
@@ -29,7 +33,20 @@ export type LockHandle = Holding &
     release(options?: CallOptions): Promise<void>;
   };
 /** `version`: of the write that acquired the key. `kind`: `close` releases leadership at once, and a lock when its work has returned. */
-export type Held = KeptLease & { readonly key: WireBytes; readonly version: number; readonly kind: "lock" | "leadership" };
+export type Held = KeptLease & {
+  readonly key: WireBytes;
+  readonly version: number;
+  readonly kind: "lock" | "leadership";
+  readonly slot?: Slot | undefined;
+};
+/** In a semaphore, the slot's key has the lease, and the name's key has `marker`. `clear` deletes the marker if no holder is left. */
+type Slot = {
+  readonly index: number;
+  readonly key: WireBytes;
+  readonly version: number;
+  readonly marker: string;
+  clear(options?: CallOptions): Promise<unknown>;
+};
 export type Holdings = {
   add(held: Held): LockHandle;
   /** Makes `close` wait for this promise. */
@@ -64,19 +81,18 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
 
   async function check(entry: Entry): Promise<void> {
     const read: ReadMode = ++entry.checks % linearizableEvery === 0 ? "linearizable" : "local";
+    const options = { read, timeoutMs: checkTimeoutMs, maxAttempts: multiplexers.size, signal: entry.lease.signal };
+    const readSince = async ({ key, version }: Pick<Held, "key" | "version">) => {
+      // A failed read proves nothing. If the outage lasts, the lease expires.
+      const found = await readKey(key, options).catch(() => null);
+      // A local read may be older than our own write.
+      return found === null || (read === "local" && found.version <= version) ? null : found;
+    };
     entry.isChecking = true;
-    // A failed read proves nothing. If the outage lasts, the lease expires.
-    const found = await readKey(entry.key, {
-      read,
-      timeoutMs: checkTimeoutMs,
-      maxAttempts: multiplexers.size,
-      signal: entry.lease.signal,
-    }).catch(() => null);
+    const [leased, marker] = await Promise.all([readSince(entry.slot ?? entry), entry.slot === undefined ? null : readSince(entry)]);
     entry.isChecking = false;
-    // A local read may be older than our own write.
-    if (found === null || found.lease === entry.lease.id || (read === "local" && found.version <= entry.version)) return;
-    if (found.value === null) entry.lose("deleted", "the key was deleted, or its lease was revoked");
-    else entry.lose("replaced", `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`);
+    if (leased !== null && leased.lease !== entry.lease.id) loseTo(entry, leased);
+    else if (marker !== null && marker.value !== entry.slot?.marker) loseTo(entry, marker);
   }
 
   async function poll(): Promise<void> {
@@ -102,12 +118,14 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
       const releaseAs = (call: string) => async (options?: CallOptions) => {
         entries.delete(entry);
         // After `close` nothing can be sent, so the result is that of the release that `close` made.
-        if (release === undefined || !closed.aborted) release = track(held.revokeAs(call, options));
+        if (release === undefined || !closed.aborted) release = track(releaseHeld(held, call, options));
         return release;
       };
       const holding = {
         signal,
         token: tokenBase + held.version,
+        lease: { ...held.lease, revoke: releaseAs("revoke"), end: releaseAs("end") },
+        slot: held.slot?.index ?? 0,
         isValid,
         release: releaseAs("release"),
         isSure: isValid,
@@ -129,4 +147,15 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
       await runtime.sleep(closeGraceMs, [drained.signal]);
     },
   };
+}
+
+function loseTo({ lose }: Held, found: KeyState): void {
+  if (found.value === null) lose("deleted", "the key was deleted, or its lease was revoked");
+  else lose("replaced", `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`);
+}
+
+async function releaseHeld({ revokeAs, slot }: Held, call: string, options: CallOptions | undefined): Promise<void> {
+  await revokeAs(call, options);
+  // If this fails, the next client that finds the marker in its way clears it.
+  await slot?.clear(options).catch(() => undefined);
 }

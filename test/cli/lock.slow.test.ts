@@ -10,6 +10,7 @@ import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { listProcesses } from "../../cli/process-table.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
+import { eventually } from "../support/api.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
@@ -57,6 +58,7 @@ async function stage(t: TestContext) {
     cwd,
     places,
     lock: (args: readonly string[], stdio?: StdioOptions) => start(process.execPath, [launcher, "lock", "--ttl", "600", ...args], stdio),
+    epoxy: (args: readonly string[]) => start(process.execPath, [launcher, ...args]),
     atTerminal: (words: string) =>
       start("script", ["-qec", `exec "${process.execPath}" "${launcher}" lock --ttl 600 ${words}`, "/dev/null"]),
     isHeld: async (key: string) => (await client.get(key)) !== null,
@@ -65,7 +67,7 @@ async function stage(t: TestContext) {
 }
 
 test("epoxy lock", { concurrency: 3 }, async (t) => {
-  const { client, cwd, places, lock, atTerminal, isHeld, letStop } = await stage(t);
+  const { client, cwd, places, lock, epoxy, atTerminal, isHeld, letStop } = await stage(t);
   const terminal = { skip: !hasScript && "needs script of util-linux" };
   await Promise.all([
     t.test("passes SIGTERM to the workers of a script, and holds the lock until they have exited", async () => {
@@ -77,6 +79,25 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       assert.equal(await isHeld("term"), true);
       letStop("term");
       assert.deepEqual([await code, isAlive(worker), await isHeld("term")], [143, false, false]);
+    }),
+
+    t.test("shares a semaphore, shows its holders and waiters, and leaves the queue when it is stopped", async () => {
+      const args = ["--limit", "2", "--ordered", "pool", "sh", "-c", 'echo "lease $EPOXY_LOCK_LEASE slot $EPOXY_LOCK_SLOT"; read -r _'];
+      const holders = [lock(args), lock(args)];
+      assert.deepEqual((await Promise.all(holders.map(({ prints }) => prints(/slot (\d)/)))).sort(), [0, 1]);
+      const waiter = lock(["--owner", "third", ...args]);
+      await eventually("it waits", patienceMs, async () => (await client.lockStatus("pool")).waiters.length > 0);
+      const status = epoxy(["lock-status", "pool"]);
+      assert.equal(await status.code, 0);
+      for (const { output } of holders) assert.ok(status.output().includes(/lease (\w+)/.exec(output())?.[1] as string));
+      assert.match(status.output(), /holds slot 1 of 2.*:\d+\s+waits.*third/);
+      waiter.child.kill("SIGTERM");
+      assert.deepEqual([await waiter.code, (await client.lockStatus("pool")).waiters], [143, []]);
+      const other = lock(["--limit", "3", "pool", "true"]);
+      await other.prints(/held with the limit 2, not 3/);
+      assert.equal(await other.code, 1);
+      for (const { child } of holders) child.stdin?.end("\n");
+      assert.deepEqual([await Promise.all(holders.map(({ code }) => code)), await isHeld("pool")], [[0, 0], false]);
     }),
 
     t.test("passes on every signal that would end it", async () => {

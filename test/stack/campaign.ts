@@ -11,6 +11,7 @@ import { leases } from "./workload/leases.ts";
 import { brokenLocks, contenders, handovers } from "./workload/locks.ts";
 import { outcomes } from "./workload/outcomes.ts";
 import { bulk, prefixes } from "./workload/prefixes.ts";
+import { queuers } from "./workload/semaphores.ts";
 import { watchers } from "./workload/watchers.ts";
 import { type Actor, eventually, insist } from "./workload/work.ts";
 
@@ -80,6 +81,8 @@ export async function runRound(
     ...{ history, outcomes, prefixes, bulk, watchers, leases },
     ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
     contenders: contenders(holdings, lock),
+    ordered: queuers(holdings, `${lock}-ordered`, 1),
+    semaphore: queuers(holdings, `${lock}-semaphore`, 2),
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),
     boundedReads,

@@ -1,0 +1,274 @@
+/** Semaphores and ordered locks (spec/LEASES.md steps 18 to 24), with the real client and routes over three replicas, in virtual time. */
+import assert from "node:assert/strict";
+import { describe, type TestContext, test } from "node:test";
+import { type Bytes, type Client, type LockHandle, type LockOptions, parseLockKey, toWire } from "../../epoxy-client/src/client.ts";
+import { Secret } from "../../server/access/secret.ts";
+import { createArrivals } from "../stack/workload/arrivals.ts";
+import { createHoldings } from "../stack/workload/holdings.ts";
+import { virtualClient } from "../support/clients.ts";
+import { startFaultyProxy } from "../support/faulty-proxy.ts";
+import { adminToken } from "../support/served-cluster.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { until } from "../support/virtual-cluster.ts";
+import { virtualNetwork } from "../support/virtual-network.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
+
+const teamToken = "the-token-of-one-team";
+const tokens = [
+  { scope: "admin" as const, token: new Secret(adminToken) },
+  { scope: "write" as const, token: new Secret(teamToken), prefix: "team/job" },
+];
+const ordered = { ordered: true };
+
+async function stage(t: TestContext) {
+  const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
+  const connect = (endpoints: readonly string[], token = adminToken): Client => virtualClient(t, { endpoints, token });
+  return { cluster, urlOf, connect, client: connect([urlOf(2)]) };
+}
+
+/** Resolves when the lock is acquired, and holds it until the test releases it. By default no lease expires within a test. */
+function hold(client: Client, name: Bytes, options: LockOptions = {}): Promise<LockHandle> {
+  return new Promise((resolve, reject) => {
+    const work = (held: LockHandle) => new Promise((end) => held.signal.addEventListener("abort", end, resolve(held) as undefined));
+    client.lock(name, { ttlMs: 3_600_000, ...options }, work).catch(reject);
+  });
+}
+
+/** Waits until exactly these owners are in the queue, in this order. */
+async function queued(client: Client, name: Bytes, owners: readonly string[]): Promise<void> {
+  const read = async () => (await client.lockStatus(name)).waiters.map(({ owner }) => owner);
+  for (let polls = 0; polls < 600 && `${await read()}` !== `${owners}`; polls++) await virtualClock.sleep(100);
+  assert.deepEqual(await read(), owners);
+}
+
+describe("a semaphore", () => {
+  test("admits as many holders as its limit, each with its own slot and token, and leaves no key", async (t) => {
+    const { client, connect, urlOf } = await stage(t);
+    const holders = await Promise.all([1, 2, 3].map((at) => hold(connect([urlOf(at)]), "job", { limit: 3, waitMs: 0, owner: `at ${at}` })));
+    assert.deepEqual(holders.map(({ slot }) => slot).sort(), [0, 1, 2]);
+    assert.equal(new Set(holders.map(({ token }) => token)).size, 3);
+    const expected = holders.map(({ slot, lease }, i) => ({ owner: `at ${i + 1}`, lease: lease.id, slot })).sort((a, b) => a.slot - b.slot);
+    assert.deepEqual(await client.lockStatus("job"), { limit: 3, holders: expected, waiters: [] });
+    await assert.rejects(hold(client, "job", { limit: 3, waitMs: 500 }), { code: "held" });
+    const waiting = hold(client, "job", { limit: 3 });
+    await virtualClock.sleep(2_000);
+    await holders[1]?.release();
+    const next = await waiting;
+    assert.equal(next.slot, holders[1]?.slot);
+    assert.ok(holders.every(({ token }) => token < next.token));
+    for (const held of [...holders, next]) await held.release();
+    assert.equal(await client.count({ read: "linearizable" }), 0);
+  });
+
+  test("refuses another limit and excludes a lock while it is held, and clears the marker of a dead holder", async (t) => {
+    const { client } = await stage(t);
+    const first = await hold(client, "job", { limit: 2 });
+    await assert.rejects(hold(client, "job", { limit: 3 }), { code: "limitMismatch", details: { limit: 2 } });
+    for (const options of [{}, ordered])
+      await assert.rejects(hold(client, "job", { ...options, waitMs: 0 }), { code: "held", message: /hold the semaphore/ });
+    const locking = hold(client, "job");
+    await virtualClock.sleep(2_000);
+    await client.revokeLease(first.lease.id);
+    const lock = await locking;
+    await assert.rejects(hold(client, "job", { limit: 2, waitMs: 0 }), { code: "held" });
+    const sharing = hold(client, "job", { limit: 2 });
+    await lock.release();
+    const second = await sharing;
+    await client.revokeLease(second.lease.id);
+    const third = await hold(client, "job", { limit: 500, waitMs: 0 });
+    assert.ok(first.token < lock.token && lock.token < second.token && second.token < third.token);
+    await third.release();
+    assert.equal(await client.get("job"), null);
+  });
+
+  test("notifies a holder whose slot or marker is deleted, and deletes the keys of its lease on release", async (t) => {
+    const { client } = await stage(t);
+    const [a, b] = [await hold(client, "job", { limit: 2 }), await hold(client, "job", { limit: 2 })];
+    await client.put("address", "paris", { lease: b.lease });
+    await client.delete(`job/.lock/slot/00${a.slot}`);
+    await until("the first holder is notified", () => !a.isValid());
+    assert.ok(b.isValid());
+    await client.delete("job");
+    await until("the second holder is notified", () => !b.isValid());
+    await b.release();
+    assert.equal(await client.get("address"), null);
+  });
+});
+
+describe("ordered waiters", () => {
+  for (const limit of [1, 2])
+    test(`with the limit ${limit} are served in order, past those that time out, are aborted, close or die`, async (t) => {
+      const { client, connect, urlOf } = await stage(t);
+      const holders = await Promise.all(Array.from({ length: limit }, () => hold(client, "job", { limit })));
+      const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+      const [closing, dying, abort] = [connect([urlOf(3)]), connect([proxy.url]), new AbortController()];
+      const plan: [string, Client, LockOptions][] = [
+        ["a", connect([urlOf(3)]), {}],
+        ["aborted", client, { signal: abort.signal }],
+        ["b", connect([urlOf(1)]), {}],
+        ["closed", closing, {}],
+        ["dead", dying, { ttlMs: 6_000 }],
+        ["c", client, {}],
+      ];
+      const served: string[] = [];
+      const calls: Promise<unknown>[] = [];
+      for (const [owner, own, options] of plan) {
+        const call = own.lock("job", { ...ordered, limit, owner, ttlMs: 3_600_000, ...options }, () => served.push(owner));
+        calls.push(call.catch((error) => error.code));
+        await queued(
+          client,
+          "job",
+          plan.slice(0, calls.length).map(([name]) => name),
+        );
+      }
+      for (const waitMs of [0, 1_000]) await assert.rejects(hold(client, "job", { ...ordered, limit, waitMs }), { code: "held" });
+      abort.abort();
+      await closing.close();
+      proxy.fault = () => 503;
+      await queued(client, "job", ["a", "b", "c"]);
+      await dying.close();
+      await holders[0]?.release();
+      assert.deepEqual(await Promise.all(calls), [1, "aborted", 2, "closed", "closed", 3]);
+      assert.deepEqual(served, ["a", "b", "c"]);
+    });
+
+  test("exclude a plain lock and are excluded by it, with tokens that grow together", async (t) => {
+    const { client } = await stage(t);
+    let last = 0;
+    for (const isOrdered of [false, true, false, true]) {
+      const held = await hold(client, "job", { ordered: isOrdered });
+      await assert.rejects(hold(client, "job", { ordered: !isOrdered, waitMs: 0 }), { code: "held" });
+      assert.deepEqual((await client.lockStatus("job")).holders, [{ owner: "locked", lease: held.lease.id, slot: 0 }]);
+      assert.ok(held.token > last);
+      last = held.token;
+      await held.release();
+    }
+  });
+
+  test("keep their places when their datacenter is partitioned, and queue again if their entry is deleted", async (t) => {
+    const { client, cluster, connect, urlOf } = await stage(t);
+    const holder = await hold(client, "job");
+    const served: string[] = [];
+    const calls: Promise<unknown>[] = [];
+    for (const owner of ["a", "b", "c"]) {
+      calls.push(connect([1, 2, 3].map(urlOf)).lock("job", { ...ordered, owner, ttlMs: 3_600_000 }, () => served.push(owner)));
+      await queued(client, "job", ["a", "b", "c"].slice(0, calls.length));
+    }
+    await virtualClock.sleep(2_000);
+    cluster.isolate(1);
+    const { entries } = await client.list({ prefix: "job/.lock/queue/" });
+    await client.delete(entries.find(({ value }) => String(value).includes('"c"'))?.key as string);
+    await holder.release();
+    await Promise.all(calls);
+    assert.deepEqual(
+      served.filter((owner) => owner !== "c"),
+      ["a", "b"],
+    );
+    assert.equal(served.length, 3);
+  });
+
+  test("take one place and one slot when the response to each write is lost once", async (t) => {
+    const { client, connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    let requests = 0;
+    proxy.fault = (request) => (request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none");
+    const own = virtualClient(t, { endpoints: [proxy.url], token: adminToken, maxAttempts: 1 });
+    const retries: string[] = [];
+    const held = await hold(own, "job", { ...ordered, limit: 2, onRetry: (error) => retries.push(error.name) });
+    proxy.fault = () => "none";
+    assert.ok(retries.filter((name) => name === "OutcomeUnknown").length >= 3, retries.join());
+    assert.deepEqual(await client.lockStatus("job"), {
+      limit: 2,
+      holders: [{ owner: "locked", lease: held.lease.id, slot: held.slot }],
+      waiters: [],
+    });
+    assert.equal(held.token, held.lease.tokenBase + 1);
+  });
+
+  test("cost a bounded number of requests each, do not list the queue, and reuse its keys", async (t) => {
+    const { client, connect, urlOf } = await stage(t);
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    const holder = await hold(client, "job");
+    const [own, count] = [connect([proxy.url]), 40];
+    const calls = Array.from({ length: count }, () => own.lock("job", { ...ordered, ttlMs: 3_600_000 }, () => {}));
+    await until("all wait", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= count);
+    await virtualClock.sleep(3_000);
+    const before = proxy.seen.length;
+    await holder.release();
+    await Promise.all(calls);
+    const requests = proxy.seen.slice(before);
+    assert.ok(requests.length <= 10 * count, `${requests.length} requests`);
+    assert.deepEqual(
+      requests.filter((request) => request.includes("/v1/kv?")),
+      [],
+    );
+    await own.lock("job", ordered, async () => {
+      const { entries } = await own.list({ prefix: "job/.lock/queue/", read: "linearizable" });
+      assert.match(entries.map(({ key }) => key).join(), /^job\/\.lock\/queue\/000000[01]\d$/);
+    });
+  });
+});
+
+describe("names", () => {
+  test("may be binary, long or prefixes of each other, and need no permission beyond their own prefix", async (t) => {
+    const { connect, urlOf } = await stage(t);
+    const team = connect([urlOf(1)], teamToken);
+    const binary = Uint8Array.of(...Buffer.from("team/job"), 0, 0xff);
+    const names = ["team/job/.lock/queue/x", "team/job/.lock/slot/x", "team/job2", "team/job", binary, "team/job".padEnd(1_003, "x")];
+    for (const name of names) {
+      await hold(team, name, { ...ordered, limit: 2 });
+      await hold(team, name, { ...ordered, limit: 2 });
+      assert.equal((await team.lockStatus(name)).holders.length, 2);
+    }
+    const { entries } = await team.list({ prefix: binary, read: "linearizable" });
+    const kinds = ["queue", "queue", "slot", "slot", "tail"];
+    assert.deepEqual(
+      entries.map(({ key }) => parseLockKey(key)),
+      [null, ...kinds.map((kind) => ({ name: toWire(binary), kind }))],
+    );
+    for (const key of ["/.lock/tail", "a/.lock/slot/1", "a/.lock/tail\n"]) assert.equal(parseLockKey(key), null);
+    const longest = "team/job".padEnd(1_024, "x");
+    await assert.rejects(hold(team, longest, ordered), /1 to 1003 bytes, not 1024/);
+    await hold(team, longest, { owner: "paris" });
+    assert.equal((await team.lockStatus(longest)).holders[0]?.owner, "paris");
+    await assert.rejects(hold(team, "other", ordered), { status: 403 });
+    for (const options of [
+      { limit: 0 },
+      { limit: 1.5 },
+      { limit: 501 },
+      { limit: "2" },
+      { ordered: "yes" },
+      { owner: "epoxy-semaphore:2" },
+    ])
+      await assert.rejects(hold(team, "team/job3", options as LockOptions), TypeError);
+  });
+});
+
+describe("the campaign's checkers", () => {
+  function recorder() {
+    const violations: string[] = [];
+    let nowMs = 0;
+    const runtime = { nowMs: () => ++nowMs } as Parameters<typeof createHoldings>[0]["runtime"];
+    return { violations, stack: { runtime, count() {}, violation: (what: string) => void violations.push(what) } };
+  }
+
+  test("report a holder too many", async (t) => {
+    const { client } = await stage(t);
+    const { stack, violations } = recorder();
+    const holdings = createHoldings(stack);
+    for (let i = 0; i < 3; i++)
+      holdings.acquired("job", await hold(client, "job", { limit: 3 }), { startedMs: 0, isBroken: false, limit: 2 });
+    assert.deepEqual(violations, ["the semaphore job has 3 valid holders, and the limit 2"]);
+  });
+
+  test("report a waiter that was passed over, whether or not it is served later", () => {
+    const { stack, violations } = recorder();
+    const arrivals = createArrivals(stack, "job");
+    arrivals.waiting(["first"], stack.runtime.nowMs());
+    arrivals.served("second", 1, stack.runtime.nowMs());
+    assert.equal(violations.length, 0);
+    arrivals.waiting(["first"], stack.runtime.nowMs());
+    arrivals.served("first", 2, 0);
+    assert.equal(violations.length, 2);
+  });
+});
