@@ -58,6 +58,7 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
   } catch (error) {
     if (waiting.signal.aborted) return (128 + constants.signals[waiting.signal.reason as NodeJS.Signals]) as ExitCode;
     if (error instanceof NothingHappened && error.code === "held") throw new CommandError(error.message, exit.conditionNotMet);
+    if (error instanceof NothingHappened && error.code === "limitMismatch") throw new CommandError(error.message);
     throw error;
   } finally {
     waiting.stop();

@@ -168,7 +168,7 @@ describe("ordered waiters", () => {
   });
 
   test("take one place and one slot when the response to each write is lost once", async (t) => {
-    const { client, connect, urlOf } = await stage(t);
+    const { client, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     let requests = 0;
     proxy.fault = (request) => (request.startsWith("POST") && requests++ % 2 === 0 ? "loseResponse" : "none");
