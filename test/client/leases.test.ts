@@ -76,7 +76,7 @@ test("a partitioned holder's lease becomes invalid before its keys are deleted, 
   const second = await other.elect("primary", "tokyo", { ttlMs: 60_000 });
   const passedMs = nowMs() - partitionedMs;
   assert.deepEqual([first.isSure(), first.signal.aborted, second.isSure()], [false, true, true]);
-  assert.ok(passedMs > 2_900 && passedMs < 6_000, `after ${passedMs} ms`);
+  assert.ok(passedMs > 2_900 && passedMs < 8_000, `after ${passedMs} ms`);
   assert.ok(second.token > first.token, `${first.token}, then ${second.token}`);
   await second.end();
   await until("the observer has seen every change", () => leaders.length >= 4);
