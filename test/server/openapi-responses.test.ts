@@ -139,8 +139,6 @@ test("every operation responds as documented", async (t) => {
     },
     succeeded,
   );
-  // Executed instances are soon dropped from the log, so the fake replica serves this record of a real one.
-  const record = await recordOfWrite(cluster);
   const { id } = await call("grantLease", 200, { body: { ttlMs: 600_000 } });
   await callKeyRoutes(call, id);
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
@@ -153,6 +151,8 @@ test("every operation responds as documented", async (t) => {
   await call("initCluster", 200, { body: { datacenters: places.map(({ peerUrl }, i) => ({ name: `dc-${i + 1}`, peerUrl })) } });
   await call("rejoinReplica", 202, { body: { name: "dc-1" } });
 
+  // Executed instances are soon dropped from the log, so the fake replica serves this record of a real one.
+  const record = await recordOfWrite(cluster);
   const { app } = fakeApp({
     replica: fakeReplica({ instance: async () => record, recover: async () => record }),
     tokens: [{ scope: "admin", token: new Secret(adminToken) }],

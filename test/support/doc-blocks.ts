@@ -1,4 +1,5 @@
-/** Extracts the code from documents: their fenced blocks and their inline code spans. */
+/** Extracts the code from documents: their fenced blocks and their inline code spans. Also checks the output that they promise. */
+import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
@@ -61,4 +62,15 @@ export function commandsOf(line: string): string[][] {
     else commands.at(-1)?.push(token.replaceAll(/"([^"]*)"|'([^']*)'|\\(.)/g, "$1$2$3"));
   }
   return commands.map((words) => words.slice(words.findIndex((word) => !/^[A-Z_]+=/.test(word)))).filter((words) => words.length > 0);
+}
+
+/** Compares a program's output with its `=>` comments. */
+export function checkOutput(page: string, text: string, stdout: string): void {
+  const expected = [...text.matchAll(/(?:\/\/|#) => (.*)$/gm)].map(([, line]) => line as string);
+  assert.match(stdout.trim(), patternOf(expected.join("\n")), `${page}: ${stdout}`);
+}
+
+export function patternOf(expected: string): RegExp {
+  const parts = expected.trim().split("…");
+  return new RegExp(`^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("[\\s\\S]*")}$`);
 }

@@ -1,10 +1,10 @@
 /**
- * Runs the code blocks of README.md and docs/: shell line by line, and the TypeScript, Python or Go of a page as one program. The pages
+ * Runs the code blocks of README.md and docs/: shell line by line, and the TypeScript of a page as one program. The pages
  * use the ports of `epoxy dev`. `# => TEXT` after or below a line is its whole output, with `…` as a wildcard.
  * test/support/doc-blocks.ts describes the words on a fence.
  */
 import assert from "node:assert/strict";
-import { type ChildProcess, execFile, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,21 +14,17 @@ import { promisify } from "node:util";
 import { apiAt, bodyOf, eventually } from "../../support/api.ts";
 import { installPacked } from "../../support/client-package.ts";
 import { launcher } from "../../support/cluster.ts";
-import { type Block, blocksOf, docPages, repository } from "../../support/doc-blocks.ts";
+import { type Block, blocksOf, checkOutput, docPages, patternOf, repository } from "../../support/doc-blocks.ts";
 import { startRedis, type TestRedis } from "../../support/redis.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
 const commandMs = 180_000;
-/** Go first compiles its standard library. */
-const compileMs = 600_000;
-const others: Readonly<Record<string, readonly string[]>> = { py: ["python3", "main.py"], go: ["go", "run", "main.go"] };
-/** The tutorial stops and adds datacenters, so it is tested on a cluster of its own. */
+/** The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/generators runs the other two. */
+const elsewhere = ["docs/tutorial.md", "docs/python.md", "docs/go.md"];
 const pages = ["README.md", ...docPages]
-  .filter((page) => page !== "docs/tutorial.md")
-  .filter((page) =>
-    blocksOf(page).some(({ language, how }) => ["sh", "ts", ...Object.keys(others)].includes(language) && how !== "not run"),
-  );
+  .filter((page) => !elsewhere.includes(page))
+  .filter((page) => blocksOf(page).some(({ language, how }) => ["sh", "ts"].includes(language) && how !== "not run"));
 
 describe("the documents' code runs", () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-docs-"));
@@ -147,14 +143,8 @@ describe("the documents' code runs", () => {
     checkOutput(page, text, stdout);
   }
 
-  async function runOther({ page, language, text }: Block, [command = "", ...words]: readonly string[]): Promise<void> {
-    writeFileSync(join(folder, `main.${language}`), mapped(page, text));
-    const { stdout } = await run(command, words, { cwd: folder, timeout: compileMs });
-    checkOutput(page, text, stdout);
-  }
-
   for (const page of pages) {
-    test(page, async (t) => {
+    test(page, async () => {
       const blocks = blocksOf(page);
       const env = environmentOf(page);
       for (const block of blocks.filter(({ language }) => language === "sh")) {
@@ -165,21 +155,9 @@ describe("the documents' code runs", () => {
       await endAll();
       const program = blocks.filter(({ language, how }) => language === "ts" && how === "run");
       if (program.length > 0) await runProgram(page, program.map(({ text }) => text).join("\n"), env);
-      for (const block of blocks) {
-        const command = others[block.language];
-        if (command === undefined || block.how !== "run") continue;
-        if (spawnSync(command[0] as string, ["version"]).error === undefined) await runOther(block, command);
-        else t.skip(`${command[0]} is not installed`);
-      }
     });
   }
 });
-
-/** Compares a program's output with its `=>` comments. */
-function checkOutput(page: string, text: string, stdout: string): void {
-  const expected = [...text.matchAll(/(?:\/\/|#) => (.*)$/gm)].map(([, line]) => line as string);
-  assert.match(stdout.trim(), patternOf(expected.join("\n")), `${page}: ${stdout}`);
-}
 
 function linesOf(text: string): string[] {
   return text
@@ -187,9 +165,4 @@ function linesOf(text: string): string[] {
     .replaceAll("\n# => ", " # => ")
     .split("\n")
     .filter((line) => line.trim() !== "" && !line.startsWith("#"));
-}
-
-function patternOf(expected: string): RegExp {
-  const parts = expected.trim().split("…");
-  return new RegExp(`^${parts.map((part) => part.replaceAll(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("[\\s\\S]*")}$`);
 }

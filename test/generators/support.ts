@@ -1,0 +1,62 @@
+/** What the tests of generated clients share: a restored cluster, a folder to run commands in, and the reasons to skip. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import type { TestContext } from "node:test";
+import { promisify } from "node:util";
+import { restoreKeys } from "../../proposals/backup/restore.ts";
+import { openMemoryStore } from "../../proposals/store/memory.ts";
+import { outputOf } from "../../scripts/tools.mjs";
+import { keysOf } from "../../server/backup/restore.ts";
+import { fakeApp } from "../server/fake-replica.ts";
+import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
+import { useSteadyTimeouts } from "../support/steady-server.ts";
+import type { MemoryCluster } from "../support/virtual-cluster.ts";
+
+/** With an empty cache, Go first compiles its standard library and the generator. */
+export const hangTimeoutMs = 900_000;
+
+export const withoutPython =
+  outputOf("python3", "-c", "import sys, ensurepip; assert sys.version_info >= (3, 11)") === null &&
+  "Python 3.11 or newer, with the module venv, is not installed";
+export const withoutGo = Number(/go1\.(\d+)/.exec(outputOf("go", "version") ?? "")?.[1] ?? 0) < 26 && "Go 1.26 or newer is not installed";
+
+function serve(t: TestContext, cluster: MemoryCluster, datacenter: number) {
+  const { replica, store } = cluster.process(datacenter);
+  const { app } = fakeApp({ replica, store, limits: cluster.limits, formats: cluster.formats });
+  t.after(() => app.close());
+  return app;
+}
+
+/** The URLs of two datacenters of a cluster that began with a backup, so that its fencing tokens need more than 32 bits. */
+export async function restoredCluster(t: TestContext): Promise<[string, string]> {
+  useSteadyTimeouts(t);
+  const { rawPayload } = await serve(t, await formed(t, { datacenters: 1 }), 1).inject("/v1/backup");
+  const cluster = await createMemoryCluster({ datacenters: 3 });
+  t.after(() => cluster.stop());
+  await cluster.process(1).stop();
+  const { disk } = cluster.datacenter(1);
+  disk.records.clear();
+  const store = openMemoryStore({ disk, processId: "restore" });
+  const keys = keysOf({ name: "the backup", read: () => Readable.from([rawPayload]) });
+  await restoreKeys(keys, { store, place: "the disk", incarnation: "1".repeat(32), onProgress() {} });
+  await cluster.start(1);
+  await cluster.form(3);
+  const listen = (datacenter: number) => serve(t, cluster, datacenter).listen({ host: "127.0.0.1", port: 0 });
+  return [await listen(1), await listen(2)];
+}
+
+/** A temporary folder, and a function that runs a shell script in it and returns the output. */
+export function workFolder(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-generated-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const run = (script: string): Promise<string> =>
+    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], { cwd: folder, timeout: hangTimeoutMs, signal: t.signal }).then(
+      ({ stdout }) => stdout,
+      ({ message, stdout }: Error & { stdout: string }) => assert.fail(`${message}\n${stdout}`),
+    );
+  return { folder, run };
+}
