@@ -284,7 +284,9 @@ describe("content that does not belong in the repository", () => {
 test("links in the documents lead somewhere", () => {
   const broken: string[] = [];
   for (const { path, text } of texts.filter((file) => file.path.endsWith(".md"))) {
-    for (const [, target] of text.matchAll(/\]\((?!https?:|#|mailto:)([^)#\s]+)[^)]*\)/g)) {
+    // Code has no links, but a generic function of Go looks like one.
+    const prose = text.replaceAll(/^```[\s\S]*?^```$/gm, "");
+    for (const [, target] of prose.matchAll(/\]\((?!https?:|#|mailto:)([^)#\s]+)[^)]*\)/g)) {
       if (!existsSync(join(root, dirname(path), target as string))) broken.push(`${path}: ${target}`);
     }
   }

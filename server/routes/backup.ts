@@ -12,7 +12,7 @@ import { backupLines, FORMAT } from "../backup/write.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { parseQuery } from "../http/json.ts";
 import { assertActive } from "./active.ts";
-import { described } from "./schemas/common.ts";
+import { described } from "./schemas/primitives.ts";
 
 export function addBackupRoute(app: FastifyInstance, deps: AppDeps): void {
   const { replica, store, clock, log } = deps;

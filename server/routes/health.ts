@@ -4,8 +4,8 @@ import type { ReplicaReport } from "../../proposals/api.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { errorBody } from "../http/errors.ts";
 import { expected } from "../http/json.ts";
-import { described } from "./schemas/common.ts";
 import { HealthResponse, readinessResponses } from "./schemas/diagnostics.ts";
+import { described } from "./schemas/primitives.ts";
 
 export type HealthDeps = Pick<AppDeps, "replica" | "readyProblems" | "metrics"> & { readonly store: Pick<AppDeps["store"], "database"> };
 

@@ -41,6 +41,16 @@ test("the schemas have only forms that generators translate well", async () => {
     if (schema?.properties !== undefined || schema?.oneOf !== undefined) assert.ok(named.has(schema), `it needs a title: ${where}`);
     return schema;
   });
+  // Go generators name a type's constructor NewType, and an operation's result OperationResponse.
+  const titles = Object.keys(document.components.schemas).map((title) => title.toLowerCase());
+  const taken = [
+    ...titles.map((title) => `new${title}`),
+    ...operationsOf(document).map(({ operationId }) => `${operationId}Response`.toLowerCase()),
+  ];
+  assert.deepEqual(
+    titles.filter((title) => taken.includes(title)),
+    [],
+  );
   // A generated client sends every default, and `read` then conflicts with `maxAgeMs`.
   const defaults = operationsOf(document).flatMap(({ parameters = [] }) => parameters.filter(({ schema }) => "default" in schema));
   assert.deepEqual(

@@ -10,7 +10,7 @@ import { repository } from "../support/doc-blocks.ts";
 import { nameOf, servedDocument } from "../support/openapi.ts";
 
 /** The client's type and the document's schema. Whatever the client can send, the document must allow. */
-const REQUESTS = { CommandJson: "Command", SimpleCommandJson: "SimpleCommand", NewMember: "NewMember", FoundingMember: "FoundingMember" };
+const REQUESTS = { CommandJson: "Command", SimpleCommandJson: "SimpleCommand", NewMember: "AddedMember", FoundingMember: "FoundingMember" };
 /** Whatever the document allows, the client's type must describe. */
 const RESPONSES = [
   "WriteResponse",

@@ -6,8 +6,8 @@ import { STATUS_CODES } from "node:http";
 import type { FastifyDynamicSwaggerOptions } from "@fastify/swagger";
 import { Type } from "typebox";
 import { ONE_KEY_ROUTE } from "../../http/conditions.ts";
-import { described, ErrorResponse } from "../schemas/common.ts";
 import { ClusterHeaders } from "../schemas/headers.ts";
+import { described, ErrorResponse } from "../schemas/primitives.ts";
 import { convertSchema, type Schema } from "./components.ts";
 
 declare module "fastify" {

@@ -3,13 +3,13 @@ import { Type } from "typebox";
 import { REPLICA_ID_MAX } from "../../../protocol/ids.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../../protocol/parse-member.ts";
-import { closed, oneOfTexts, open, orNull } from "./common.ts";
+import { closed, oneOfTexts, open, orNull } from "./primitives.ts";
 
 const Url = Type.String({ minLength: 1, maxLength: MEMBER_URL_CHARACTERS_MAX, pattern: "^https?://" });
 const Name = Type.String({ pattern: MEMBER_NAME.source });
 const newMember = { name: Name, peerUrl: Url, apiUrl: Url };
 export const ReplicaParameter = Type.Object({ id: Type.Integer({ minimum: 1, maximum: REPLICA_ID_MAX }) });
-export const AddReplicaBody = closed("NewMember", { ...newMember, voter: Type.Optional(Type.Boolean()) });
+export const AddReplicaBody = closed("AddedMember", { ...newMember, voter: Type.Optional(Type.Boolean()) });
 export const ReplaceReplicaBody = closed("ReplacementMember", newMember);
 export const InitBody = closed("InitRequest", {
   datacenters: Type.Array(closed("FoundingMember", { name: Name, peerUrl: Url })),

@@ -1,7 +1,7 @@
 /** The schemas of health probes and of the instances of the log. */
 import { Type } from "typebox";
 import { Database, ReplicaStatus } from "./cluster.ts";
-import { described, ErrorDetails, InstanceName, open, orNull } from "./common.ts";
+import { described, ErrorDetails, InstanceName, open, orNull } from "./primitives.ts";
 
 export const HealthResponse = open("HealthResponse", { status: Type.String() });
 const texts = (description: string) => Type.Optional(Type.Array(Type.String(), { description }));

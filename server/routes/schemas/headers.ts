@@ -1,7 +1,7 @@
 /** The request headers that the routes read. These schemas only document them: http/request-headers.ts validates them. */
 import { Type } from "typebox";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { LeaseId } from "./common.ts";
+import { LeaseId } from "./primitives.ts";
 
 const cluster = {
   "Epoxy-Cluster": Type.Optional(

@@ -16,7 +16,7 @@ import {
   oneOfTexts,
   open,
   Version,
-} from "./common.ts";
+} from "./primitives.ts";
 
 const Served = Type.String({ enum: ["local", "linearizable"], description: "How a read with `maxAgeMs` was served." });
 const served = { read: Type.Optional(Served) };

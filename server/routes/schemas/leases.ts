@@ -1,7 +1,7 @@
 /** The schemas of leases. */
 import { Type } from "typebox";
 import { defaultLimits } from "../../../protocol/limits.ts";
-import { Cursor, closed, JsonBytes, LeaseId, open } from "./common.ts";
+import { Cursor, closed, JsonBytes, LeaseId, open } from "./primitives.ts";
 
 const description = "How long the lease lasts without a renewal.";
 const Ttl = Type.Integer({ description });

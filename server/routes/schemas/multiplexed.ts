@@ -1,7 +1,7 @@
 /** The schemas of multiplexed requests. */
 import { Type } from "typebox";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { closed, described, oneOfTexts, open } from "./common.ts";
+import { closed, described, oneOfTexts, open } from "./primitives.ts";
 
 const Request = closed("MultiplexedRequest", {
   method: oneOfTexts(["GET", "PUT", "DELETE", "POST"]),

@@ -1,7 +1,7 @@
 /** The schemas of commands and their results. */
 import { Type } from "typebox";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { Base64Bytes, closed, InstanceName, JsonBytes, JsonValue, LeaseId, oneOfTexts, open, Version } from "./common.ts";
+import { Base64Bytes, closed, InstanceName, JsonBytes, JsonValue, LeaseId, oneOfTexts, open, Version } from "./primitives.ts";
 
 const ExpectedState = Type.Union([Type.String(), Base64Bytes, closed("ExpectedVersion", { version: Version }), Type.Null()], {
   title: "ExpectedState",
