@@ -97,7 +97,7 @@ function readsOfList(operation: Operation, keys: ReadonlySet<string>): checker.O
   const found = new Map<string, KeyState>(entries.map(({ key, ...state }) => [key, state]));
   const isCovered = (key: string) =>
     key.startsWith(request.prefix) && (request.after === null || key > request.after) && (next === null || key <= next);
-  const isChecked = (key: string) => !skipsCounters || parseCounter(found.get(key)?.value ?? null) === null;
+  const isChecked = (key: string) => !skipsCounters || !found.has(key) || parseCounter(found.get(key)?.value ?? null) === null;
   return [...keys]
     .filter((key) => isCovered(key) && isChecked(key))
     .map((key) => {

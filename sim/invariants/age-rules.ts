@@ -20,7 +20,7 @@ export function verifyBoundedReads(ledger: Ledger, history: readonly Operation[]
   const operations = [...history];
   for (const read of reads) {
     const startMs = read.isLocal ? Math.max(0, read.startMs - read.maxAgeMs) : read.startMs;
-    const counters = read.isLocal ? statesOf(read).filter(({ value }) => parseCounter(value) !== null) : [];
+    const counters = read.isLocal ? statesOf(read).filter(({ value }) => value !== null && parseCounter(value) !== null) : [];
     for (const { key, version } of counters) {
       const least = leastVersion(history, key, startMs);
       if (version >= least) continue;
