@@ -113,12 +113,12 @@ async function writeAll(client: Client, pieces: AsyncIterable<readonly Entry[]>,
         const [key, value] = [shortest(entry.key), shortest(entry.value)];
         const name = keyFromJson(key, "key");
         const length = lengthOf(key) + lengthOf(value);
-        // If a key comes twice, its last entry counts.
-        if (isBusy(name)) await Promise.all(inFlight.keys());
         if (commands.size > 0 && (commands.size >= fixedLimits.commandsMax || chars + length > BATCH_CHARS || commands.has(name))) {
           await send(commands);
           [commands, chars] = [new Map(), 0];
         }
+        // If a key comes twice, its last entry counts. The previous one may be in the batch that was just sent.
+        if (isBusy(name)) await Promise.all(inFlight.keys());
         commands.set(name, ifAbsent ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value } : { kind: "set", key, value });
         chars += length;
       }

@@ -113,6 +113,17 @@ test("the last line of a key counts, and a request to a busy datacenter is retri
   for (let i = 0; i < 4_000; i++) assert.equal(state.get(`k${i}`), `${i < 1_000 ? i + 4_000 : i}`);
 });
 
+test("the last line of a key counts also if the request with its previous line is retried", async () => {
+  const busy: Reply = { status: 429, body: { error: { code: "overloaded", message: "busy" } } };
+  const twice = '{"key":"a","value":"old"}\n{"key":"a","value":"new"}';
+  const { code, stderr, sent } = await importing(twice, (seen, number) => (number === 1 ? busy : done(seen)));
+  assert.equal(code, 0, stderr);
+  assert.deepEqual(
+    commandsOf(sent).map(({ value }) => value),
+    ["old", "old", "new"],
+  );
+});
+
 test("an import that broke says how far it came, and that it can be run again", async () => {
   const refused: Reply = { status: 403, body: { error: { code: "forbidden", message: "not with this token" } } };
   const { code, stderr } = await importing(many, (seen, number) => (number > 5 ? refused : done(seen)));
