@@ -167,6 +167,26 @@ describe("ordered waiters", () => {
     assert.equal(served.length, 3);
   });
 
+  test("are served after the deletion of the name's prefix, after losing their lease, and if they cannot watch", async (t) => {
+    const { client, connect, urlOf } = await stage(t);
+    const options = { ...ordered, limit: 2 };
+    const holders = [await hold(client, "job", options), await hold(client, "job", options)];
+    const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
+    proxy.fault = (request) => (request.includes("/v1/watch") ? 429 : "none");
+    const first = hold(connect([proxy.url]), "job", { ...options, owner: "a" });
+    await queued(client, "job", ["a"]);
+    const second = hold(client, "job", { ...options, owner: "b", ttlMs: 6_000 });
+    await queued(client, "job", ["a", "b"]);
+    const lost = (await client.lockStatus("job")).waiters[1]?.lease as string;
+    await client.revokeLease(lost);
+    await queued(client, "job", ["a", "b"]);
+    assert.notEqual((await client.lockStatus("job")).waiters[1]?.lease, lost);
+    await client.deletePrefix("job");
+    const next = await Promise.all([first, second]);
+    await until("the holders are notified", () => holders.every((held) => !held.isValid()));
+    assert.ok(next.every((held) => held.isValid() && holders.every(({ token }) => token < held.token)));
+  });
+
   test("take one place and one slot when the response to each write is lost once", async (t) => {
     const { client, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
