@@ -135,7 +135,7 @@ export function endpointOptions(options: GlobalOptions): { endpoints: readonly s
       .split(/[\s,]+/)
       .filter((url) => url !== "");
   const endpoints = (given.length === 0 ? [defaultApi] : given).map((url) => withoutUser(checkUrl(url)));
-  const timeoutMs = options.timeout === undefined ? 10_000 : numberOf("--timeout", options.timeout, 0.001, 60) * 1_000;
+  const timeoutMs = options.timeout === undefined ? 10_000 : secondsOf("--timeout", options.timeout, 0.001, 60) * 1_000;
   return { endpoints, timeoutMs };
 }
 
@@ -154,16 +154,21 @@ function rangeInWords({ min, max }: { readonly min: number; readonly max: number
 }
 
 /** @throws UsageError */
-export function numberOf(name: string, text: string, min: number, max: number): number {
+export function numberOf(name: string, text: string, min: number, max: number, what = "a number"): number {
   const value = Number(text);
   if (text.trim() === "" || !(value >= min && value <= max))
-    throw new UsageError(`${name} must be a number from ${min} to ${max}, not ${JSON.stringify(text)}`);
+    throw new UsageError(`${name} must be ${what} from ${min} to ${max}, not ${JSON.stringify(text)}`);
   return value;
+}
+
+/** A duration. The error names the unit, because the API takes milliseconds and other tools take "10s". @throws UsageError */
+export function secondsOf(name: string, text: string, min: number, max: number): number {
+  return numberOf(name, text, min, max, "a number of seconds");
 }
 
 /** The option `--max-age`, in the client's form. @throws UsageError */
 export function maxAgeOf({ maxAge }: { readonly maxAge?: string }): number | undefined {
-  return maxAge === undefined ? undefined : Math.round(numberOf("--max-age", maxAge, 0, 3_600) * 1_000);
+  return maxAge === undefined ? undefined : Math.round(secondsOf("--max-age", maxAge, 0, 3_600) * 1_000);
 }
 
 export function checkUrl(text: string): string {

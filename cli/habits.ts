@@ -60,6 +60,8 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^epoxy watch: .*option '--rev/, "Resume with --after POSITION, the id of an event in `epoxy watch --json`."],
   [/^epoxy watch: .*option '--prev-kv/, "Use --previous."],
   [/^epoxy watch: .*option '-(type|key|prefix)/, "Use `epoxy watch PREFIX` or `epoxy watch --key KEY`."],
+  [/^epoxy watch: .*too many arguments/, "Give one prefix. To run a command at each change, use `epoxy watch PREFIX -- COMMAND`."],
+  [/^epoxy lock: .*option '-n['=]/, "Use --limit HOLDERS for a semaphore."],
   [/^epoxy (put|del): .*option '(-cas|-modify-index)/, "Use --if-version VERSION, or `epoxy put --if-absent`."],
   [/^epoxy put: .*option '-(acquire|release|session)/, "Use `epoxy lock KEY COMMAND`, or --if-absent with --lease ID."],
   [/^epoxy put: .*missing required argument 'value'/, "To read the value from standard input, give - as the value."],

@@ -13,7 +13,7 @@ function withKey(command: Command): Command {
 const keysInBase64 = "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
 
 function maxAgeOption(): Option {
-  const help = "include every write that is older than this; the read is local if the datacenter is that fresh";
+  const help = "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
   return new Option("--max-age <seconds>", help).conflicts("read");
 }
 
@@ -137,7 +137,7 @@ function registerStreamCommands(program: Command): void {
     .option("--after <position>", "continue after this position (the id of an event, as --json shows it)")
     .addHelpText(
       "after",
-      "\nA command gets the value on standard input, and EPOXY_WATCH_EVENT (put, delete or gap) and EPOXY_WATCH_KEY in its environment.\nIt runs for one change at a time, and the watch ends if it fails.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
+      "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))

@@ -31,6 +31,9 @@ const BATCH_CHARS = 256 * 1024;
 /** How long an import that has begun keeps retrying until a datacenter accepts its writes. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
+/** An input that is wrong from its first character is another kind of file, such as etcdctl's plain output, and not broken JSON. */
+const NOT_JSON_AT_ALL = /^it is not JSON: line 1, column 1:/;
+const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 
 export const importKeys = withClient<Options>(async ({ client, options, json: isJson }, [file = "-"]) => {
   const source = await openSource(file);
@@ -55,6 +58,8 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
   }
   if (isJson) json(counts);
   else line(`${counts.written} keys written${counts.kept > 0 ? `, ${counts.kept} were there already` : ""}`);
+  // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
+  if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
   for (const warning of warnings) note(warning);
   return exit.done;
 });
@@ -66,7 +71,8 @@ async function* entriesOf({ name, read }: Source, options: Options, warnings: st
     for await (const values of jsonValuesOf(uncompressed(read()))) yield values.flatMap((value) => decoder.decode(value));
     warnings.push(...decoder.finish());
   } catch (error) {
-    if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}`);
+    if (error instanceof InputError)
+      throw new UsageError(`${name}: ${error.message}${NOT_JSON_AT_ALL.test(error.message) ? HOW_TO_EXPORT : ""}`);
     throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
   }
 }

@@ -132,6 +132,22 @@ test("an import that broke says how far it came, and that it can be run again", 
   assert.match(stderr, /not with this token/);
 });
 
+test("an export without keys is imported with a warning", async () => {
+  for (const saved of ["", "[]", '{"header":{"revision":2}}']) {
+    const { code, stdout, stderr } = await importing(saved, (seen) => done(seen));
+    assert.deepEqual([code, stdout], [0, "0 keys written\n"]);
+    assert.match(stderr, /^The input has no keys\. Check that the export succeeded/);
+  }
+});
+
+test("etcdctl's plain output is refused with the command that exports JSON", async () => {
+  for (const saved of ["/app/mode\nopen\n", "mode\nopen\n", "foo\nbar\n"]) {
+    const { code, stderr, sent } = await importing(saved, (seen) => done(seen));
+    assert.deepEqual([code, sent], [2, []]);
+    assert.match(stderr, /it is not JSON: .*`etcdctl get -w json`/);
+  }
+});
+
 test("--if-absent leaves what exists", async () => {
   const { stdout, sent } = await importing(many, (seen, number) => done(seen, number > 1), "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
