@@ -48,9 +48,9 @@ export async function readBounded<T>(
   admission: Admission,
   { timeoutMs, commands = 1, local, linearizable }: BoundedRead<T>,
 ): Promise<{ readonly result: T; readonly read: Served }> {
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const startMs = clock.monotonicMs();
   const result = await admission.run(() => local(timeoutMs), { cost: "cheap", commands });
   if (result !== null) return { result, read: "local" };
-  const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
+  const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
   return { result: await admission.run(() => linearizable(leftMs), { cost: "shared", commands }), read: "linearizable" };
 }

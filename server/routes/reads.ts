@@ -85,11 +85,11 @@ function parseReads(body: unknown): Reads {
  * @throws EpoxyError tooLarge, and what `read` throws
  */
 async function readAll({ limits, clock }: AppDeps, keys: readonly Key[], timeoutMs: number, read: ReadKey): Promise<readonly Entry[]> {
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const startMs = clock.monotonicMs();
   const entries: Entry[] = [];
   let bytes = 0;
   for (let at = 0; at < keys.length; at += fixedLimits.readKeysMax) {
-    const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
+    const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
     const page = keys.slice(at, at + fixedLimits.readKeysMax);
     for (const [key, state] of await Promise.all(page.map(async (key) => [key, await read(key, leftMs)] as const))) {
       if (state === null) return entries;

@@ -268,7 +268,11 @@ describe("refused, and nothing proposed", () => {
     { name: "a broken escape of letters", url: "/v1/kv/%zz", says: /two hex digits/ },
     { name: "an unknown read", url: "/v1/kv/a?read=dirty", says: /query\.read must be one of linearizable, local, optimistic/ },
     { name: "read twice", url: "/v1/kv/a?read=local&read=local", says: /given once/ },
-    { name: "an unknown parameter", url: "/v1/kv/a?raed=local", says: /not known here: "raed" \(did you mean read\?\); known: read, maxAgeMs$/ },
+    {
+      name: "an unknown parameter",
+      url: "/v1/kv/a?raed=local",
+      says: /not known here: "raed" \(did you mean read\?\); known: read, maxAgeMs$/,
+    },
     { name: "a parameter on PUT", method: "PUT", url: "/v1/kv/a?cas=1", payload: "v", says: /known: none/ },
     { name: "a large value", method: "PUT", url: "/v1/kv/a", payload: Buffer.alloc(fixedLimits.valueBytesMax + 1), status: 413, says: /./ },
     {
