@@ -43,13 +43,14 @@ test("the comparison measures each target, draws the chart, and leaves nothing b
   const results = readResults(out);
   assert.ok(output.includes(reportOf(results)), output);
   assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
-  // The target for bytes needs a baseline, and so short a run may use less than one tick of CPU time.
-  const unmeasured = goals.filter((goal) => goal.ratios(results, "epoxy").length === 0 && !goal.title.includes("CPU"));
+  // The target for bytes needs a baseline, and so short a run may use less than one tick of CPU time. It has no five regions.
+  const unmeasured = goals.filter((goal) => goal.ratios(results, "epoxy").length === 0 && !/CPU|five regions/.test(goal.title));
   assert.deepEqual(unmeasured, goals.slice(-1));
   for (const candidate of ["etcd", "epoxy"]) {
     const runs = results.runs.filter((run) => run.candidate === candidate);
     assert.ok(runs.every(({ requests }) => requests > 0));
-    assert.equal(new Set(runs.filter(({ round }) => round === 0).map(({ workload }) => workload)).size, 12);
+    const workloads = new Set(runs.filter(({ round }) => round === 0).map(({ workload }) => workload));
+    assert.equal(workloads.size, candidate === "etcd" ? 14 : 15);
     assert.equal(runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests, 100);
     // A quorum needs each key and its value at one other member at least.
     assert.ok((runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >= batchKeys * (16 + 64));
