@@ -1,4 +1,4 @@
-// Compiles the TypeScript to dist/, copies all other files, and bundles the workflows and the client. Plain Node.
+// Compiles the TypeScript to dist/, copies all other files, and bundles the workflows, the client and the console. Plain Node.
 // It does not check types: `npm run check` does.
 import { execFile, execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -21,6 +21,7 @@ const inputs = [
   "epoxy-client/tsconfig.json",
   "scripts/build.mjs",
   "scripts/bundle-client.mjs",
+  "scripts/bundle-console.mjs",
   "scripts/bundle-workflows.mjs",
 ];
 const copied = ["scripts/options.mjs", "scripts/tools.mjs"];
@@ -58,6 +59,7 @@ async function buildDist() {
       // Only the client can be imported from the package, so only it needs declarations.
       run("writing the client's types", [tsc, "-p", "epoxy-client", "--outDir", next]),
       writeClientBundles(join(next, "client-bundles")),
+      import("./bundle-console.mjs").then(({ bundleConsole }) => bundleConsole(join(next, "console-bundle"))),
     ]);
     for (const result of results) if (result.status === "rejected") throw result.reason;
     copyAssets(next);
@@ -83,7 +85,7 @@ function readStamp() {
 function fingerprint() {
   const hash = createHash("sha256");
   for (const file of [
-    ...folders.flatMap((folder) => filesUnder(join(root, folder))),
+    ...[...folders, "console"].flatMap((folder) => filesUnder(join(root, folder))),
     ...[...inputs, ...copied].map((file) => join(root, file)),
   ]) {
     const stat = statSync(file, { throwIfNoEntry: false });
@@ -106,7 +108,7 @@ function filesUnder(folder) {
 }
 
 /**
- * Copies the files that tsc does not handle: Lua scripts, wire schemas, generated JavaScript, web pages.
+ * Copies the files that tsc does not handle: Lua scripts, wire schemas, generated JavaScript.
  *
  * @param {string} target
  */

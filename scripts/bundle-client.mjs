@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 const fetchAgent = fileURLToPath(new URL("../epoxy-client/src/fetch-agent.ts", import.meta.url));
 
 /** @type {import("esbuild").Plugin} */
-const useFetch = {
+export const useFetch = {
   name: "use fetch",
   setup({ onResolve }) {
     onResolve({ filter: /\/undici-agent\.ts$/ }, () => ({ path: fetchAgent }));

@@ -17,6 +17,7 @@ const bin = (name) => join(root, "node_modules", ".bin", name);
 /** @type {Record<string, [string, ...string[]]>} each counts as one test */
 const staticChecks = {
   types: [bin("tsc"), "-p", "."],
+  "types of the console": [bin("tsc"), "-p", "console"],
   lint: [bin("biome"), "ci", "--colors=off", "."],
   unused: [bin("knip"), "--no-progress"],
   codegen: [process.execPath, join(root, "scripts", "codegen.mjs"), "--check"],

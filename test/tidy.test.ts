@@ -13,7 +13,7 @@ type Source = { readonly path: string; readonly text: string; readonly imports: 
 type Import = { readonly from: string; readonly onlyTypes: boolean };
 
 const texts = filesUnder("");
-const sources = texts.filter(({ path }) => /\.m?ts$/.test(path) && !path.endsWith(".d.mts"));
+const sources = texts.filter(({ path }) => /\.(m?ts|tsx)$/.test(path) && !path.endsWith(".d.mts"));
 const shipped = sources.filter(({ path }) => !path.startsWith("test/"));
 
 /** What stands in a folder, from the top down: each imports only what comes after it. Of the store the others know the port alone. */
@@ -197,7 +197,7 @@ describe("the protocol code is deterministic", () => {
 describe("names and sizes", () => {
   test(`no file is longer than ${linesMax} lines`, () => {
     const long = [...texts]
-      .filter(({ path }) => /\.(m?ts|mjs|lua)$/.test(path))
+      .filter(({ path }) => /\.(m?ts|tsx|mjs|lua)$/.test(path))
       .map(({ path, text }) => ({ path, lines: text.split("\n").length - 1 }));
     assert.deepEqual(
       long.filter(({ lines }) => lines > linesMax),
@@ -221,7 +221,7 @@ describe("names and sizes", () => {
       vague.map(({ path }) => path),
       [],
     );
-    const odd = sources.filter(({ path }) => !/^[a-z0-9]+(-[a-z0-9]+)*((\.slow)?\.test|\.d)?\.m?ts$/.test(posix.basename(path)));
+    const odd = sources.filter(({ path }) => !/^[a-z0-9]+(-[a-z0-9]+)*((\.slow)?\.test|\.d)?\.(m?ts|tsx)$/.test(posix.basename(path)));
     assert.deepEqual(
       odd.map(({ path }) => path),
       [],
@@ -234,7 +234,7 @@ describe("names and sizes", () => {
         .filter(({ from }) => from.startsWith("."))
         // What dist/ holds exists only after a build.
         .filter(({ from }) => !from.includes("/dist/"))
-        .filter(({ from }) => !/\.(ts|js|mjs|d\.mts)$/.test(from) || !existsSync(join(root, dirname(path), from)))
+        .filter(({ from }) => !/\.(tsx?|js|mjs|css|d\.mts)$/.test(from) || !existsSync(join(root, dirname(path), from)))
         .map(({ from }) => `${path} imports ${from}`),
     );
     assert.deepEqual(broken, []);

@@ -14,7 +14,7 @@ export function compile(scope: Scope): string {
   scope.defer(() => rmSync(target, { recursive: true, force: true }));
   const tsc = join(packageRoot, "node_modules", "typescript", "bin", "tsc");
   execFileSync(process.execPath, [tsc, "-p", join(packageRoot, "bench", "instructions"), "--outDir", target], { stdio: "inherit" });
-  for (const asset of ["proposals/store/redis", "server/console", "package.json"])
+  for (const asset of ["proposals/store/redis", "package.json"])
     cpSync(join(packageRoot, asset), join(target, asset), { recursive: true, filter: (file) => !file.endsWith(".ts") });
   return join(target, "bench", "instructions", "counted", "main.js");
 }

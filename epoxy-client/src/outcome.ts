@@ -79,7 +79,7 @@ export function jsonWith<T extends object>(...fields: readonly (keyof T & string
 type Body = Pick<EndpointResponse, "bytes" | "json">;
 
 /** undefined: the bytes are not JSON. */
-function jsonOf({ bytes, json }: Body): unknown {
+export function jsonOf({ bytes, json }: Body): unknown {
   if (json !== undefined) return json;
   try {
     return JSON.parse(textOf(bytes) ?? "");

@@ -1,7 +1,6 @@
-/** `GET /`: the console's files, and the routes that its scripts use. The scripts call only the server that they came from. */
+/** The routes that only the web console uses. It calls only the server that it came from. */
 
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
 import type { FastifyInstance } from "fastify";
 import { instanceName } from "../../protocol/ids.ts";
 import { hasWorker } from "../console/has-worker.ts";
@@ -10,38 +9,25 @@ import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
 import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
 import { cacheSettled, type GetReconfiguration } from "../console/recent-reconfiguration.ts";
+import { sessionView } from "../console/session-view.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 import { clusterView } from "./cluster.ts";
+import { addConsoleFiles } from "./console-files.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
 
-const SCRIPTS = ["console.js", "request.js", "dom.js", "datacenters.js", "plots.js", "key.js", "leases.js", "stuck.js"];
-const FILES = [
-  { path: "/", file: "index.html", type: "text/html; charset=utf-8" },
-  { path: "/console/icon.svg", file: "icon.svg", type: "image/svg+xml" },
-  { path: "/console/console.css", file: "console.css", type: "text/css; charset=utf-8" },
-  ...SCRIPTS.map((file) => ({ path: `/console/${file}`, file, type: "text/javascript; charset=utf-8" })),
-];
-const HEADERS = {
-  "content-security-policy":
-    "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; form-action 'none'; base-uri 'none'; frame-ancestors 'none'",
-  "x-content-type-options": "nosniff",
-  "referrer-policy": "no-referrer",
-  "cache-control": "no-cache",
-};
 /** Instances that are undecided for less time are not shown as stuck. */
 const STUCK_AFTER_MS = 2_000;
 const STUCK_MAX = 50;
 const processName = randomBytes(4).toString("hex");
 
 export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
-  for (const { path, file, type } of FILES) {
-    const body = readFileSync(new URL(`../console/${file}`, import.meta.url), "utf8");
-    app.get(path, { schema: { hide: true } }, async (_request, reply) => reply.headers(HEADERS).type(type).send(body));
-  }
+  addConsoleFiles(app);
   const overviewPart = createOverviewPart(deps);
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
+  const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true } };
+  app.get("/console/session", readSomeKeys, async ({ permissions }) => sessionView(deps.replica, permissions));
   app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();

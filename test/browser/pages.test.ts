@@ -1,4 +1,7 @@
-/** All pages over one cluster, in this order: the last tests of the console stop processes. */
+/**
+ * All pages over one cluster, in this order: the last tests stop processes and change the membership. Each file also runs by itself, with
+ * `node --import tsx --test FILE`.
+ */
 import "./one-cluster/client.ts";
 import "./one-cluster/temporal-ui.ts";
-import "./one-cluster/console.ts";
+import "./one-cluster/console/frame.ts";

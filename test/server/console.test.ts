@@ -1,6 +1,8 @@
 /** The console's queries: the whole cluster over one origin, and one key with its versions and instances. */
 import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
+import { gunzipSync } from "node:zlib";
 import { instanceId } from "../../protocol/ids.ts";
 import type { Change, InstanceId, InstanceRecord, Key, Members, ReplicaId, Slot } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
@@ -11,7 +13,7 @@ import { anInstance, fakeApp, fakeChanges, fakeDeps, fakeReplica, fakeReport, li
 
 const id = (replica: number, slot: number): InstanceId => instanceId(replica as ReplicaId, slot as Slot);
 
-test("the page and its assets: strict, never cached, nothing inline and nothing from other origins", async (t) => {
+test("the page and its assets: strict, always revalidated, nothing inline and nothing from other origins", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   const page = await app.inject({ url: "/" });
@@ -19,16 +21,25 @@ test("the page and its assets: strict, never cached, nothing inline and nothing 
   const policy = String(page.headers["content-security-policy"]);
   assert.match(policy, /default-src 'none'/);
   assert.doesNotMatch(policy, /unsafe|\*|http/);
-  assert.doesNotMatch(page.body, /<script(?! type="module" src="\/)|\sstyle=|\son[a-z]+=|https?:\/\//);
-  const parts = new Set([...page.body.matchAll(/(?:href|src)="(\/console\/[^"]+)"/g)].map((match) => match[1] as string));
+  assert.doesNotMatch(page.body, /<script(?! type="module" src="console\/)|\sstyle=|\son[a-z]+=|https?:\/\//);
+  const parts = new Set([...page.body.matchAll(/(?:href|src)="(console\/[^"]+)"/g)].map((match) => `/${match[1]}`));
   for (const part of parts) {
     const response = await app.inject({ url: part });
     assert.equal(response.statusCode, 200, part);
     assert.equal(response.headers["x-content-type-options"], "nosniff");
-    for (const [, imported] of response.body.matchAll(/from "\.\/([^"]+)"/g)) parts.add(`/console/${imported}`);
-    if (part.endsWith(".js")) assert.doesNotMatch(response.body, /innerHTML\s*=|\beval\(|insertAdjacentHTML/, part);
+    for (const [, imported] of response.body.matchAll(/(?:from ?|import\()"\.\/([^"]+)"/g)) parts.add(`/console/${imported}`);
+    assert.equal((await app.inject({ url: part, headers: { "if-none-match": response.headers.etag } })).statusCode, 304, part);
+    const gzipped = await app.inject({ url: part, headers: { "accept-encoding": "gzip, br" } });
+    assert.deepEqual(gunzipSync(gzipped.rawPayload), response.rawPayload, part);
   }
-  assert.ok(parts.size >= 9, [...parts].join(" "));
+  assert.ok(parts.size >= 3, [...parts].join(" "));
+  for (const url of ["/console/none.js", "/console/..%2F..%2Fpackage.json"]) assert.equal((await app.inject({ url })).statusCode, 404, url);
+});
+
+test("the console's source never turns text into markup", () => {
+  const folder = new URL("../../console/", import.meta.url);
+  for (const file of readdirSync(folder, { recursive: true }).filter((name) => /\.tsx?$/.test(name)))
+    assert.doesNotMatch(readFileSync(new URL(file, folder), "utf8"), /innerHTML|outerHTML|insertAdjacentHTML|\beval\(/i, file);
 });
 
 test("one server responds for all datacenters, and says which are unreachable or not the expected one", async (t) => {

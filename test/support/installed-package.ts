@@ -95,7 +95,7 @@ export function describeInstalled(name: string, install: (folder: string) => voi
       const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
       assert.equal(node(join(folder, "node_modules", "epoxy", "cli", "epoxy.mjs"), "--version").stdout, `${version}\n`);
       assert.match(node("--input-type=module", "-e", 'await import("epoxy/server")').stderr, /ERR_PACKAGE_PATH_NOT_EXPORTED/);
-      for (const file of ["README.md", "LICENSE", "CHANGELOG.md", "docs/guides/README.md", "dist/server/console/index.html"]) {
+      for (const file of ["README.md", "LICENSE", "CHANGELOG.md", "docs/guides/README.md", "dist/console-bundle/index.html"]) {
         assert.ok(existsSync(join(folder, "node_modules", "epoxy", file)), `${file} is in the package`);
       }
     });

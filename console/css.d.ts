@@ -1,0 +1,2 @@
+/** esbuild collects the imported style sheets into console.css. */
+declare module "*.css";

@@ -1,0 +1,28 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Notice } from "../ui/notice.tsx";
+
+export function SignIn({ wasRefused, onToken }: { readonly wasRefused: boolean; onToken(token: string): void }): JSX.Element {
+  const [text, setText] = useState("");
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    // A copied token may have spaces or invisible characters around it, which no header can have.
+    onToken(text.replace(/[^\x21-\x7e]/g, ""));
+  };
+  return (
+    <main class="sign-in card">
+      <h1>Epoxy</h1>
+      <form onSubmit={submit}>
+        {wasRefused && <Notice tone="bad">This server does not know that token.</Notice>}
+        <label class="field">
+          Token
+          <input type="password" autocomplete="off" required value={text} onInput={(event) => setText(event.currentTarget.value)} />
+        </label>
+        <p class="muted">The browser keeps the token until you close this tab.</p>
+        <button type="submit" class="primary">
+          Sign in
+        </button>
+      </form>
+    </main>
+  );
+}

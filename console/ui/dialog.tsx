@@ -1,0 +1,43 @@
+import type { ComponentChildren, JSX } from "preact";
+import { useId, useLayoutEffect, useRef } from "preact/hooks";
+
+type Props = {
+  readonly title: string;
+  onClose(): void;
+  /** Called for the submit button among `actions`, and for Enter in a field. */
+  onSubmit?(): void;
+  /** The buttons after the one that closes the dialog. */
+  readonly actions?: ComponentChildren;
+  readonly closeLabel?: string;
+  readonly isWide?: boolean;
+  readonly children: ComponentChildren;
+};
+
+/** A modal dialog that is open while it is rendered. The browser keeps the focus inside, and gives it back afterwards. */
+export function Dialog({ title, onClose, onSubmit, actions, closeLabel = "Cancel", isWide = false, children }: Props): JSX.Element {
+  const element = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  useLayoutEffect(() => {
+    const dialog = element.current;
+    dialog?.showModal();
+    return () => dialog?.close();
+  }, []);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    onSubmit?.();
+  };
+  return (
+    <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={onClose}>
+      <form onSubmit={submit}>
+        <h2 id={titleId}>{title}</h2>
+        {children}
+        <div class="actions">
+          <button type="button" onClick={onClose}>
+            {closeLabel}
+          </button>
+          {actions}
+        </div>
+      </form>
+    </dialog>
+  );
+}

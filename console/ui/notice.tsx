@@ -1,0 +1,43 @@
+import type { ComponentChildren, JSX } from "preact";
+import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
+
+export type Tone = "good" | "warning" | "bad" | "neutral";
+
+/** A message in a box. Screen readers announce it when it appears. */
+export function Notice({ tone, children }: { readonly tone: Tone; readonly children: ComponentChildren }): JSX.Element {
+  return (
+    <div class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
+      {children}
+    </div>
+  );
+}
+
+/** Shows nothing for null. An unknown outcome is never presented as a failure. */
+export function ErrorNotice({ error }: { readonly error: unknown }): JSX.Element | null {
+  if (error === null) return null;
+  if (!(error instanceof OutcomeUnknown)) return <Notice tone="bad">{sentenceOf(messageOf(error))}</Notice>;
+  return (
+    <Notice tone="warning">
+      <strong>The outcome is unknown.</strong> The change may have been applied, or may still be. {sentenceOf(error.message)}
+    </Notice>
+  );
+}
+
+/** A status in one or two words. Its shape differs by tone, as well as its colour. */
+export function Badge({ tone, children }: { readonly tone: Tone; readonly children: ComponentChildren }): JSX.Element {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** The server's messages are clauses. The first word keeps its case unless it is a plain word, since it may be a datacenter's name. */
+export function sentenceOf(clause: string): string {
+  const text = clause.replace(/^(a|an|all|the|this|there|no|nothing|only|too|it|its|writes|run|start|check|use)\b(?= )/, capitalized);
+  return /[.!?]$/.test(text) ? text : `${text}.`;
+}
+
+function capitalized(word: string): string {
+  return word.charAt(0).toUpperCase() + word.slice(1);
+}

@@ -1,0 +1,52 @@
+// Bundles the web console. The build calls this; `node scripts/bundle-console.mjs` updates only the console in dist/.
+import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { build } from "esbuild";
+import { useFetch } from "./bundle-client.mjs";
+
+const root = fileURLToPath(new URL("..", import.meta.url));
+
+/**
+ * Writes the page, `console.js`, `console.css`, and a chunk for each part that is loaded on demand.
+ *
+ * @param {string} outdir
+ * @returns {Promise<void>}
+ */
+export async function bundleConsole(outdir) {
+  rmSync(outdir, { recursive: true, force: true });
+  const { metafile } = await build({
+    absWorkingDir: root,
+    entryPoints: { console: "console/main.tsx" },
+    outdir,
+    bundle: true,
+    splitting: true,
+    minify: true,
+    format: "esm",
+    platform: "browser",
+    target: "es2022",
+    plugins: [useFetch],
+    metafile: true,
+    logLevel: "error",
+  });
+  for (const file of ["index.html", "icon.svg"]) copyFileSync(join(root, "console", file), join(outdir, file));
+  writeFileSync(join(outdir, "licenses.txt"), licensesOf(Object.keys(metafile.inputs)));
+}
+
+/**
+ * The licences of the bundled packages, which must be distributed with their code.
+ *
+ * @param {string[]} inputs
+ * @returns {string}
+ */
+function licensesOf(inputs) {
+  const folders = new Set(inputs.flatMap((input) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(input) ?? []));
+  const texts = [...folders].sort().map((folder) => {
+    const file = readdirSync(join(root, folder)).find((name) => /^licen[cs]e/i.test(name));
+    if (file === undefined) throw new Error(`${folder} has no licence file, so the console cannot include it`);
+    return `${folder.split("node_modules/").at(-1)}\n\n${readFileSync(join(root, folder, file), "utf8").trim()}\n`;
+  });
+  return texts.join("\n----\n\n");
+}
+
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) await bundleConsole(join(root, "dist", "console-bundle"));

@@ -1,0 +1,20 @@
+/** What a token may do, so that the console offers only those actions. */
+import type { Replica } from "../../proposals/api.ts";
+import type { Key } from "../../protocol/types.ts";
+import type { Scope, TokenPermissions } from "../access/tokens.ts";
+import { type JsonBytes, keyToJson } from "../http/json.ts";
+
+export type SessionView = {
+  /** The name of the responding datacenter; null until it has joined a cluster. */
+  readonly datacenter: string | null;
+  /** An empty prefix covers all keys, and the routes without a key. */
+  readonly permissions: readonly { readonly scope: Scope; readonly prefix: JsonBytes }[];
+};
+
+export function sessionView(replica: Pick<Replica, "report">, permissions: TokenPermissions): SessionView {
+  const { self, members } = replica.report();
+  return {
+    datacenter: members?.members.find(({ id }) => id === self)?.name ?? null,
+    permissions: permissions.map(({ scope, prefix = "" }) => ({ scope, prefix: keyToJson(prefix as Key) })),
+  };
+}

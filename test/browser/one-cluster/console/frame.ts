@@ -1,0 +1,74 @@
+/** What all screens of the console share: navigation, URLs, a path prefix, and the sign-in. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import { describe, test } from "node:test";
+import { Secret } from "../../../../server/access/secret.ts";
+import { noBrowser } from "../../../support/browser.ts";
+import { openConsole } from "../../../support/console-page.ts";
+import { servedCluster } from "../../../support/served-cluster.ts";
+import { cluster } from "../cluster.ts";
+
+const SCREENS = ["Keys", "Changes", "Leases and locks", "Datacenters", "Diagnostics", "Overview"];
+
+/** A reverse proxy that serves the API below /epoxy/, and counts the event streams that are open. */
+async function startProxy(t, target: string) {
+  const seen = { strayPaths: [], streams: 0 };
+  const server = createServer((incoming, outgoing) => {
+    const { method, headers, url = "" } = incoming;
+    if (!url.startsWith("/epoxy/")) {
+      seen.strayPaths.push(url);
+      return void outgoing.writeHead(404).end();
+    }
+    const isStream = Number(url.startsWith("/epoxy/v1/watch"));
+    seen.streams += isStream;
+    const forwarded = request(target + url.slice("/epoxy".length), { method, headers }, (response) => {
+      outgoing.writeHead(response.statusCode, response.headers).flushHeaders();
+      response.pipe(outgoing);
+    });
+    incoming.pipe(forwarded.on("error", () => outgoing.destroy()));
+    outgoing.on("close", () => {
+      seen.streams -= isStream;
+      forwarded.destroy();
+    });
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  t.after(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${server.address().port}/epoxy`, seen };
+}
+
+describe("the console's frame", { skip: noBrowser }, () => {
+  test("below a path prefix every screen has a URL that survives a reload", async (t) => {
+    const { url, seen } = await startProxy(t, cluster.api(1).url);
+    const shown = await openConsole(t, url);
+    for (const screen of SCREENS) {
+      await shown.press(screen, "link");
+      await shown.sees(screen, "main h1");
+      await shown.page.reload();
+      await shown.sees(screen, "main h1");
+    }
+    assert.deepEqual(seen.strayPaths, []);
+    shown.assertNoComplaints();
+  });
+
+  test("without a valid token there is only the sign-in, and a token for some keys gets only their screens", async (t) => {
+    const token = "a-token-for-some-keys";
+    const { places } = await servedCluster(t, { tokens: [{ scope: "read", prefix: "app/", token: new Secret(token) }] });
+    const shown = await openConsole(t, places[0].apiUrl);
+    const signIn = async (text: string) => {
+      await shown.page.locator("input[type=password]").fill(text);
+      await shown.press("Sign in");
+    };
+    await signIn("another-token-than-that");
+    await shown.sees("does not know that token");
+    await shown.checkLooks("sign-in");
+    await signIn(` ${token} `);
+    await shown.sees("Keys", "main h1");
+    await shown.page.reload();
+    await shown.sees("read on app/");
+    assert.deepEqual(await shown.page.$$eval("header nav a", (links) => links.map((link) => link.textContent)), ["Keys", "Changes"]);
+    await shown.checkLooks("token-for-some-keys");
+    await shown.press("Sign out");
+    await shown.sees("Sign in");
+  });
+});
