@@ -9,6 +9,7 @@ import { type Live, live } from "./access/live.ts";
 import { acceptPreflights, addOrigins } from "./access/origins.ts";
 import { requireToken } from "./access/tokens.ts";
 import { createOthers } from "./console/others.ts";
+import { trackSubmittedChanges } from "./console/submitted-changes.ts";
 import { type Admission, createAdmission, shedLoad } from "./http/admission.ts";
 import type { AppDeps } from "./http/app-deps.ts";
 import { createApp, forbidCaching, requireOneHost } from "./http/base-app.ts";
@@ -118,13 +119,14 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   await addKvRoutes(app, deps, admission);
   addLeaseRoutes(app, deps, admission);
   addMultiplexedRoute(app, deps, { admission, observers });
-  addClusterRoutes(app, deps, others);
+  const changes = trackSubmittedChanges();
+  addClusterRoutes(app, { ...deps, onChangeSubmitted: changes.add }, others);
   addInstanceRoutes(app, deps);
   addWatchRoute(app, deps);
   addBackupRoute(app, deps);
   addHealthRoutes(app, deps);
   app.get("/openapi.json", { schema: { hide: true } }, async () => app.swagger());
-  addConsoleRoutes(app, deps, others);
+  addConsoleRoutes(app, deps, others, changes);
   addDocsRoutes(app);
 }
 

@@ -1,10 +1,10 @@
 import type { Connection } from "@temporalio/client";
+import { type Finding, failure, finding } from "../../health/finding.ts";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { databaseOf, type StoreSettings } from "../../server/settings/store.ts";
 import { inspectStore } from "../../server/store/open.ts";
 import { secretOf } from "../client-credentials.ts";
-import { type Finding, failure, finding } from "../finding.ts";
 
 /** @param settingsProblems what is wrong with the flags or variables that name the store */
 export async function checkStore({ storeUrl }: StoreSettings, settingsProblems: readonly string[]): Promise<Finding[]> {

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { ChangeResponse, ClusterResponse, NewMember } from "../../epoxy-client/src/types.ts";
+import { describeChange } from "../../health/describe-change.ts";
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
-import { describeChange } from "../describe-change.ts";
 import { type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { memberView, viaMember } from "../member-view.ts";

@@ -1,12 +1,13 @@
 import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
-import { conditionOf } from "../condition.ts";
+import { conditionOf } from "../../health/condition.ts";
+import { coordinatorName, describeChange } from "../../health/describe-change.ts";
+import { type Health, namesByStore, reachesQuorum, WORKER_REMEDY } from "../../health/member.ts";
+import { summarize } from "../../health/summary.ts";
 import { withClient } from "../context.ts";
-import { coordinatorName, describeChange } from "../describe-change.ts";
 import { exit } from "../exit.ts";
-import { type Health, healthOfAll, namesByStore, reachesQuorum, WORKER_REMEDY } from "../health.ts";
+import { healthOfAll } from "../health.ts";
 import { io } from "../io.ts";
 import { json, line, note, type Row, table } from "../output.ts";
-import { summarize } from "../summary.ts";
 
 const exitOfCheck = { healthy: exit.done, degraded: exit.conditionNotMet, unavailable: exit.unreachable } as const;
 

@@ -64,6 +64,12 @@ export type OwnView = {
   readonly voters?: readonly number[];
   /** Why the datacenter cannot serve; empty when it can. */
   readonly problems: readonly string[];
+  /** Problems of its store that leave it ready. Older builds omit them. */
+  readonly warnings?: readonly string[];
+  /** Its wall clock when it responded. Older builds omit it. */
+  readonly wallMs?: number;
+  /** Only in an overview: by how much its clock is certainly ahead of the querying server's, or behind if negative. */
+  readonly clockAheadMs?: number;
   readonly peers: readonly {
     readonly id: number;
     readonly reachable: boolean;
@@ -137,7 +143,8 @@ export function createOthers(deps: Deps): Others {
       const known = cached.get(nameOf(place));
       const nowMs = deps.clock.monotonicMs();
       if (known !== undefined && nowMs - known.atMs < FRESH_MS) return known.response;
-      const response = viewOf(query, place, { forOverview: true });
+      const sentMs = deps.clock.wallMs();
+      const response = viewOf(query, place, { forOverview: true }).then((view) => withClockOffset(view, sentMs, deps.clock.wallMs()));
       // Without this an error would be an unhandled rejection if no caller awaits the promise.
       response.catch(() => undefined);
       cached.set(nameOf(place), { atMs: nowMs, response });
@@ -165,6 +172,12 @@ export function createOthers(deps: Deps): Others {
     },
     close: () => agent.destroy(),
   };
+}
+
+/** A correct clock was read between the request and the response, so a slow response never looks like an offset. */
+function withClockOffset(view: OwnView, sentMs: number, receivedMs: number): OwnView {
+  const { wallMs } = view;
+  return wallMs === undefined ? view : { ...view, clockAheadMs: wallMs - Math.min(Math.max(wallMs, sentMs), receivedMs) };
 }
 
 function nameOf({ id, peerUrl, apiUrl }: Place): string {

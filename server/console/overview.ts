@@ -13,19 +13,24 @@ type InstanceAt = {
   readonly error: { readonly code: string; readonly message: string } | null;
 };
 
-export type OverviewPart = { readonly own: () => Promise<OwnView>; readonly reconfiguration: GetReconfiguration };
-type OverviewDeps = OverviewPart & { readonly self: number | null; readonly others: Others };
+export type OverviewPart = { readonly own: (isFresh: boolean) => Promise<OwnView>; readonly reconfiguration: GetReconfiguration };
+type OverviewDeps = OverviewPart & {
+  readonly self: number | null;
+  readonly others: Others;
+  /** Whether to bypass the caches for the state of the coordinator. */
+  readonly isChanging: boolean;
+};
 
 export async function overview(
   cluster: object & { readonly clusterId: string | null; readonly coordinator: number | null; readonly replicas: readonly Place[] },
-  { self, own, reconfiguration, others }: OverviewDeps,
+  { self, own, reconfiguration, others, isChanging }: OverviewDeps,
 ): Promise<Overview> {
   others.keepOnly(cluster.replicas);
   const views = cluster.replicas.map(async (place) => {
     const { id } = place;
     try {
-      if (id === self) return { id, own: await own(), error: null };
-      const view = await others.viewAt(place);
+      if (id === self) return { id, own: await own(isChanging), error: null };
+      const view = await (isChanging && id === cluster.coordinator ? others.viewNow(place) : others.viewAt(place));
       // Only an older build responds to a query for another datacenter. A server that has not joined yet has neither id.
       if ((view.clusterId ?? cluster.clusterId) !== cluster.clusterId) throw new Error("another cluster responds at its address");
       if ((view.id ?? id) !== id) throw new Error(`datacenter ${view.id} responds at its address`);
@@ -38,7 +43,7 @@ export async function overview(
   const here = datacenters.find(({ id }) => id === self);
   // The coordinator's server may be down while its worker still responds through a shared Temporal.
   const isCoordinatorDown = datacenters.some(({ id, own }) => id === cluster.coordinator && own === null);
-  if (isCoordinatorDown && here?.own != null) here.own = { ...here.own, reconfiguration: await reconfiguration() };
+  if (isCoordinatorDown && here?.own != null) here.own = { ...here.own, reconfiguration: await reconfiguration(isChanging) };
   return { cluster, datacenters };
 }
 

@@ -1,21 +1,35 @@
-/** Caches the coordinator's state for the console, which polls every second. Temporal Cloud bills each query. */
+/** Caches the coordinator's state for the console, which polls. Temporal Cloud bills each query. */
+import { within } from "../../proposals/timers.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
 
-/** A change that has not altered the members yet, such as the health check of a new datacenter, is shown this much later at most. */
-const SETTLED_MS = 5_000;
+/** A change that was submitted elsewhere and has not altered the members yet is shown this much later at most. */
+const CACHED_MS = 10_000;
+/** How long a response waits for Temporal. A later result still serves the next ones. */
+const WAIT_MS = 1_000;
 
-export type GetReconfiguration = () => Promise<ReconfigurationView | null>;
+type View = ReconfigurationView | null;
+/** @param isFresh bypasses the cache, and updates it */
+export type GetReconfiguration = (isFresh: boolean) => Promise<View>;
 
-/** Only a settled state is cached, and only while the epoch and the members stay the same. */
-export function cacheSettled({ replica, clock }: Pick<AppDeps, "replica" | "clock">, query: GetReconfiguration): GetReconfiguration {
-  let cached: { readonly view: ReconfigurationView; readonly configuration: string; readonly untilMs: number } | null = null;
-  return async () => {
+/** A settled state is cached, and so is a failure, while the epoch and the members stay the same. A change in progress is never cached. */
+export function cacheUnlessChanging({
+  replica,
+  clock,
+  reconfiguration,
+}: Pick<AppDeps, "replica" | "clock" | "reconfiguration">): GetReconfiguration {
+  let cached: { readonly view: Promise<View>; readonly configuration: string; readonly untilMs: number } | null = null;
+  let isChanging = false;
+  const query = async (): Promise<View> => {
+    const view = await reconfiguration().catch(() => null);
+    if (view !== null) isChanging = view.phase !== "settled";
+    return view;
+  };
+  return (isFresh) => {
     const { epoch, frozen, members } = replica.report();
     const configuration = JSON.stringify([epoch, frozen, members]);
     const nowMs = clock.monotonicMs();
-    if (cached?.configuration === configuration && nowMs < cached.untilMs) return cached.view;
-    const view = await query();
-    cached = view?.phase === "settled" ? { view, configuration, untilMs: nowMs + SETTLED_MS } : null;
-    return view;
+    if (isFresh || isChanging || cached?.configuration !== configuration || nowMs >= cached.untilMs)
+      cached = { view: query(), configuration, untilMs: nowMs + CACHED_MS };
+    return within(clock, WAIT_MS, cached.view);
   };
 }

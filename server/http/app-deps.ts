@@ -57,6 +57,8 @@ export type AppDeps = {
   readonly hosts: Hosts;
   /** From the coordinator's workflow; null when this datacenter's Temporal does not have it. */
   readonly reconfiguration: () => Promise<ReconfigurationView | null>;
+  /** Called after a membership change was sent to the coordinator, unless that refused it. */
+  readonly onChangeSubmitted?: () => void;
   /** This datacenter according to its settings. */
   readonly datacenter: { readonly name: string; readonly cluster: string; readonly apiUrl: string };
   /** Makes this datacenter replica 1 of a new cluster with these founding members. Resolves with false if it is a replica already. */

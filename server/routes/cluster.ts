@@ -103,6 +103,7 @@ function change(operationId: string, summary: string, { params, ...schema }: Fas
 async function submitChange(deps: AppDeps, { headers }: FastifyRequest, name: string, argument: unknown) {
   const timeoutMs = timeoutOf(headers);
   const accepted = await within(deps.clock, timeoutMs, deps.replica.coordinatorRequest(name, argument));
+  deps.onChangeSubmitted?.();
   if (accepted === null)
     throw new EpoxyError(
       "outcomeUnknown",

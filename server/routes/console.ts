@@ -8,9 +8,10 @@ import { keyView } from "../console/key-view.ts";
 import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
 import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
-import { cacheSettled, type GetReconfiguration } from "../console/recent-reconfiguration.ts";
+import { cacheUnlessChanging } from "../console/recent-reconfiguration.ts";
 import { sessionView } from "../console/session-view.ts";
-import type { AppDeps } from "../http/app-deps.ts";
+import type { SubmittedChanges } from "../console/submitted-changes.ts";
+import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 import { clusterView } from "./cluster.ts";
 import { addConsoleFiles } from "./console-files.ts";
@@ -22,16 +23,16 @@ const STUCK_AFTER_MS = 2_000;
 const STUCK_MAX = 50;
 const processName = randomBytes(4).toString("hex");
 
-export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
+export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Others, changes: SubmittedChanges): void {
   addConsoleFiles(app);
   const overviewPart = createOverviewPart(deps);
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
-  const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true } };
+  const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true as const } };
   app.get("/console/session", readSomeKeys, async ({ permissions }) => sessionView(deps.replica, permissions));
   app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();
-    return overview(clusterView(report, null), { self: report.self, ...overviewPart, others });
+    return changes.follow((isChanging) => overview(clusterView(report, null), { self: report.self, ...overviewPart, others, isChanging }));
   });
   app.get<{ Params: { name: string } }>("/console/instances/:name", read, async ({ params: { name } }) => {
     instanceIdOf(name);
@@ -47,17 +48,17 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
 
 /** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */
 export function createOverviewPart(deps: AppDeps): OverviewPart {
-  const reconfiguration = cacheSettled(deps, () => reconfigurationSoon(deps));
-  const own = () => {
+  const reconfiguration = cacheUnlessChanging(deps);
+  const own = (isFresh: boolean) => {
     const { self, members } = deps.replica.report();
-    return ownView(deps, members?.coordinator === self ? reconfiguration : async () => null);
+    return ownView(deps, async () => (members?.coordinator === self ? reconfiguration(isFresh) : null));
   };
   return { own, reconfiguration };
 }
 
 export async function ownView(
   deps: AppDeps,
-  getReconfiguration: GetReconfiguration = () => reconfigurationSoon(deps),
+  getReconfiguration: () => Promise<ReconfigurationView | null> = () => reconfigurationSoon(deps),
 ): Promise<OwnView & { readonly settingsProblems: readonly string[] }> {
   const { replica } = deps;
   const report = replica.report();
@@ -76,6 +77,7 @@ export async function ownView(
     epoch: report.epoch,
     voters: report.voters,
     problems: [...deps.readyProblems(), ...report.problems],
+    warnings: report.warnings ?? [],
     settingsProblems: (await deps.settingsProblems?.()) ?? [],
     peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({ id, reachable, roundTripMs, lag })),
     openInstances: report.openInstances,
@@ -87,6 +89,7 @@ export async function ownView(
       .map(({ id, sinceMs, recoveries }) => ({ instance: instanceName(id), sinceMs, recoveries })),
     unexecuted: unexecuted && { instance: instanceName(unexecuted.id), sinceMs: unexecuted.sinceMs, cause: unexecuted.cause },
     frozenEpoch,
+    wallMs: deps.clock.wallMs(),
     reconfiguration,
   };
 }

@@ -18,7 +18,7 @@ export function createQueryHandler(deps: AppDeps) {
     if (path === INIT_PATH) return initForPeer(deps, init);
     const refusal = deps.replica.refusal(sender);
     if (refusal !== null) throw new EpoxyError("forbidden", refusal);
-    if (path === OWN_PATH) return forOverview === true ? overviewPart.own() : ownView(deps);
+    if (path === OWN_PATH) return forOverview === true ? overviewPart.own(false) : ownView(deps, () => overviewPart.reconfiguration(true));
     if (path === PERMISSIONS_PATH) return { leaseProblem: deps.replica.report().leaseProblem ?? null };
     if (path.startsWith(INSTANCES_PATH)) return instanceHere(deps, path.slice(INSTANCES_PATH.length));
     throw new EpoxyError("notFound", "this build serves no query for this path", { path });

@@ -6,6 +6,10 @@ export type Figures = {
   /** A latency histogram of completed proposals: `upToSeconds[i]` is the upper bound of `counts[i]`. The last bucket is unbounded. */
   readonly latency: { readonly upToSeconds: readonly number[]; readonly counts: readonly number[] };
   readonly recoveries: number;
+  /** Requests that read or list keys. Older builds omit this and `usage`. */
+  readonly reads?: number;
+  /** The last measurements of the store, which are not cumulative. null: not known. */
+  readonly usage?: Readonly<Record<"usedBytes" | "capacityBytes" | "keys", number | null>>;
 };
 
 type Sample = { readonly value: number; readonly labels: object; readonly metricName?: string };
@@ -25,7 +29,19 @@ export async function readFigures(registry: Registry): Promise<Figures> {
   const bounds = [...upTo.keys()].sort((a, b) => a - b);
   const counts = bounds.map((le, i) => (upTo.get(le) ?? 0) - (i === 0 ? 0 : (upTo.get(bounds[i - 1] as number) ?? 0)));
   const recoveries = (await samples("epoxy_recoveries_total")).reduce((sum, { value }) => sum + value, 0);
-  return { commits, latency: { upToSeconds: bounds.filter(Number.isFinite), counts }, recoveries };
+  const reads = (await samples("epoxy_http_requests_total")).filter(isRead).reduce((sum, { value }) => sum + value, 0);
+  const gauge = async (name: string) => (await samples(name))[0]?.value ?? null;
+  const usage = {
+    usedBytes: await gauge("epoxy_store_used_bytes"),
+    capacityBytes: await gauge("epoxy_store_capacity_bytes"),
+    keys: await gauge("epoxy_keys"),
+  };
+  return { commits, latency: { upToSeconds: bounds.filter(Number.isFinite), counts }, recoveries, reads, usage };
+}
+
+function isRead({ labels }: Sample): boolean {
+  const { method, route = "" } = labels as { method?: string; route?: string };
+  return route === "/v1/reads" || (method === "GET" && route.startsWith("/v1/kv"));
 }
 
 function bound(le: number | string): number {

@@ -1,6 +1,6 @@
 /** An installation with the two separate units, its secrets in the config file, and a cluster that began with `bootstrap`. */
 import assert from "node:assert/strict";
-import type { Health } from "../../cli/health.ts";
+import type { Health } from "../../health/member.ts";
 import type { Machine } from "./machine.ts";
 
 /** Steps 3 to 6 of such an installation, on a machine that has the package. */

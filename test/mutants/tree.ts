@@ -17,6 +17,7 @@ const COPIED = [
   "lab",
   "server",
   "epoxy-client/src",
+  "health",
   "cli",
   "deploy",
   "activities",

@@ -1,4 +1,4 @@
-/** Temporal Cloud bills each query, and an open console polls every second. */
+/** Temporal Cloud bills each query, and an open console polls all the time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Overview } from "../../server/console/overview.ts";
@@ -8,7 +8,7 @@ import { steadyClock } from "../support/steady-clock.ts";
 
 const headers = { authorization: `Bearer ${adminToken}` };
 
-test("an overview costs at most one query, a settled state is reused for seconds, and /v1/cluster is never cached", async (t) => {
+test("an overview costs at most one query, a settled state is reused for ten seconds, and /v1/cluster is never cached", async (t) => {
   const temporal = { queries: 0, phase: "settled" };
   let nowMs = 0;
   const { cluster, places } = await servedCluster(t, {
@@ -30,8 +30,8 @@ test("an overview costs at most one query, a settled state is reused for seconds
     }
     return temporal.queries;
   };
-  assert.equal(await poll(1, 10), 2);
-  assert.equal(await poll(0, 9), 2);
+  assert.equal(await poll(1, 20), 2);
+  assert.equal(await poll(0, 19), 2);
 
   temporal.phase = "learning";
   assert.equal((await get<{ reconfiguration: { phase: string } }>(0, "/v1/cluster")).reconfiguration.phase, "learning");
@@ -42,3 +42,51 @@ test("an overview costs at most one query, a settled state is reused for seconds
   places[0].peerUrl = `http://127.0.0.1:${await freePort()}`;
   assert.equal(await poll(1, 3), 3, "without the coordinator's server, a shared Temporal still responds");
 });
+
+/** A cluster whose Temporal reports `temporal.phase`, or nothing for null. */
+async function withTemporal(t, phase: string | null) {
+  const temporal = { queries: 0, phase };
+  let nowMs = 0;
+  const { replicas, places } = await servedCluster(t, {
+    clock: { ...steadyClock, monotonicMs: () => nowMs },
+    async reconfiguration() {
+      temporal.queries++;
+      return temporal.phase && { generation: 1, phase: temporal.phase, since: 0, detail: "", workflowUrl: null, replicas: [] };
+    },
+  });
+  /** One poll, a second after the last. @returns the phase that it shows */
+  const poll = async (datacenter: number) => {
+    nowMs += 1_000;
+    const { datacenters } = (await (await fetch(`${places[datacenter].apiUrl}/console/overview`, { headers })).json()) as Overview;
+    return datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration?.phase ?? null;
+  };
+  const queriesIn = async (seconds: number, datacenter: number) => {
+    temporal.queries = 0;
+    for (let i = 0; i < seconds; i++) await poll(datacenter);
+    return temporal.queries;
+  };
+  return { temporal, replicas, places, poll, queriesIn };
+}
+
+test("while Temporal or the coordinator is down, polling costs one query in ten seconds", async (t) => {
+  const { temporal, places, queriesIn } = await withTemporal(t, null);
+  assert.deepEqual([await queriesIn(20, 0), await queriesIn(20, 1)], [2, 2]);
+  places[0].peerUrl = `http://127.0.0.1:${await freePort()}`;
+  assert.equal(await queriesIn(20, 1), 2);
+  temporal.phase = "settled";
+  assert.equal(await queriesIn(20, 1), 2);
+});
+
+for (const datacenter of [0, 1])
+  test(`a change that is submitted through dc-${datacenter + 1} shows there at once, before it alters the members`, async (t) => {
+    const { temporal, replicas, places, poll, queriesIn } = await withTemporal(t, "settled");
+    assert.equal(await poll(datacenter), "settled");
+    const { apiUrl } = places[datacenter];
+    replicas[datacenter].coordinatorRequest = async () => ({ generation: 2, id: 0 });
+    temporal.phase = "checking";
+    assert.equal((await fetch(`${apiUrl}/v1/cluster/replicas/3`, { method: "DELETE", headers })).status, 202);
+    assert.deepEqual([await poll(datacenter), await poll(datacenter)], ["checking", "checking"]);
+    temporal.phase = "settled";
+    assert.equal(await poll(datacenter), "settled");
+    assert.equal(await queriesIn(9, datacenter), 0);
+  });

@@ -27,6 +27,8 @@ export async function servedCluster(
   const cluster = await formed(t, options);
   const { limits, formats } = cluster;
   const places: Place[] = [];
+  /** As the servers have them. A test may replace a method that needs Temporal. */
+  const replicas: Replica[] = [];
   const placedIn = (members: Members) => ({
     ...members,
     members: members.members.map((member) => ({ ...member, ...places[member.id - 1] })),
@@ -40,6 +42,7 @@ export async function servedCluster(
       reportNow: async () => placed(await real.reportNow()),
       changeMembers: async (change, timeoutMs) => placedIn(await real.changeMembers(change, timeoutMs)),
     };
+    replicas.push(replica);
     const { store } = cluster.process(datacenter);
     const deps = fakeDeps({ limits, formats, tokens, peerSecrets: [peerSecret], store, ...change, replica });
     const app = withSchemaCache(buildApp(deps, apiTls));
@@ -47,5 +50,5 @@ export async function servedCluster(
     const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
     places.push({ apiUrl, peerUrl: await listenForPeers(t, deps) });
   }
-  return { cluster, places: places as [Place, Place, Place] };
+  return { cluster, replicas, places: places as [Place, Place, Place] };
 }

@@ -1,6 +1,6 @@
-/** The one line of `status` and `doctor` that says what is wrong with the cluster, and what that means for writes. */
+/** The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and what that means for writes. */
 import { type Condition, conditionOf } from "./condition.ts";
-import type { Health } from "./health.ts";
+import type { Health } from "./member.ts";
 
 /** `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to accept writes. */
 export type Summary = { readonly state: "healthy" | "degraded" | "unavailable"; readonly text: string };

@@ -1,4 +1,4 @@
-/** Describes the membership change in progress, for `status`, `doctor` and `members`. */
+/** Describes the membership change in progress, for `status`, `doctor`, `members` and the console. */
 import type { ClusterResponse } from "../epoxy-client/src/types.ts";
 import { stepsInProgress } from "./change-steps.ts";
 

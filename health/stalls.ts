@@ -1,4 +1,4 @@
-/** Describes stalled execution and frozen epochs, for `status` and `doctor`. A datacenter can be ready despite either. */
+/** Describes stalled execution and frozen epochs, for `status`, `doctor` and the console. A datacenter can be ready despite either. */
 
 /** Both take well under a second normally, and a voter finishes an abandoned change of voters after five. */
 const STALLED_AFTER_MS = 10_000;

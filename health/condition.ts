@@ -1,5 +1,5 @@
 /** Classifies one datacenter, from what this machine and the other datacenters see of it. */
-import type { Health } from "./health.ts";
+import type { Health } from "./member.ts";
 
 /**
  * - `ready`: it serves requests, or it is a learner without problems.

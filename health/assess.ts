@@ -1,0 +1,81 @@
+/** The health of a cluster from one server's overview alone. A browser cannot reach the other datacenters, as the commands do. */
+import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/src/types.ts";
+import { clusterFindings } from "./checks.ts";
+import { type Condition, conditionOf } from "./condition.ts";
+import { type Finding, finding } from "./finding.ts";
+import { type Health, type OwnView, reportedFields, withLeavingVoters } from "./member.ts";
+import { type Summary, summarize } from "./summary.ts";
+
+type Change = Omit<Reconfiguration, "phase"> & {
+  readonly phase: string;
+  readonly replicas: readonly { readonly name: string; readonly stage: string; readonly error: string | null }[];
+};
+type Report = {
+  readonly id: number;
+  readonly error: string | null;
+  readonly own:
+    | (OwnView & {
+        readonly warnings?: readonly string[];
+        readonly clockAheadMs?: number;
+        readonly reconfiguration?: Change | null;
+      })
+    | null;
+};
+
+export type Assessment = {
+  /** With the state of membership changes, from the datacenter that reports it. */
+  readonly cluster: ClusterResponse;
+  readonly members: readonly (Health & { readonly condition: Condition })[];
+  readonly summary: Summary;
+  readonly findings: readonly Finding[];
+  /** The findings that are not ok. A cluster may have some although its summary is `healthy`, which refers only to reads and writes. */
+  readonly problems: readonly Finding[];
+};
+
+export function assess(overview: { readonly cluster: ClusterResponse; readonly datacenters: readonly Report[] }): Assessment {
+  const { datacenters } = overview;
+  const change = datacenters.find(({ own }) => own?.reconfiguration != null)?.own?.reconfiguration ?? null;
+  const cluster = { ...overview.cluster, reconfiguration: change as Reconfiguration | null };
+  const reportOf = (wanted: number | null) => datacenters.find(({ id }) => id === wanted);
+  const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
+  const members = withLeavingVoters(reported, cluster, datacenters);
+  const findings = [
+    ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }),
+    ...failingSteps(change),
+  ];
+  return {
+    cluster,
+    members: members.map((member) => ({ ...member, condition: conditionOf(member, members) })),
+    summary: summarize(members),
+    findings,
+    problems: findings.filter(({ ok }) => !ok),
+  };
+}
+
+function healthOf(member: Member, report: Report | undefined, here: Report | undefined): Health {
+  const own = report?.own ?? null;
+  const problems = own === null ? [report?.error ?? "it sent no report"] : (own.problems ?? []);
+  return {
+    ...reportedFields(member, report),
+    status: own?.status ?? member.status,
+    store: own === null ? null : (own.store ?? "Redis"),
+    reachable: own !== null,
+    foreign: false,
+    refuses: false,
+    tlsHint: null,
+    ready: problems.length === 0,
+    problems,
+    warnings: own?.warnings ?? [],
+    epoch: own?.epoch ?? null,
+    roundTripMs: here?.own?.peers?.find(({ id }) => id === member.id)?.roundTripMs ?? null,
+    clockAheadMs: own?.clockAheadMs ?? null,
+  };
+}
+
+/** The coordinator retries a failing step forever, so the change stalls although every member may be healthy. */
+function failingSteps(change: Change | null): Finding[] {
+  const remedy = "correct the cause, and the change continues by itself. `epoxy members cancel` cancels it";
+  return (change?.replicas ?? []).flatMap(({ name, error }) =>
+    error === null ? [] : [finding("membership change", false, `the change of ${name} is stalled: ${error}`, remedy)],
+  );
+}

@@ -1,0 +1,227 @@
+/** The checks of `epoxy doctor` and the console that need no I/O. */
+import type { ClusterResponse } from "../epoxy-client/src/types.ts";
+import { conditionOf } from "./condition.ts";
+import { coordinatorName } from "./describe-change.ts";
+import { type Finding, failure, finding } from "./finding.ts";
+import { type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
+
+/** Whether to report what the servers know of these services, because they are not checked directly. */
+export type FromServers = { readonly store: boolean; readonly temporal: boolean };
+type Options = { readonly certificates: readonly Finding[]; readonly fromServers: FromServers };
+
+const clockAheadSecondsMax = 2;
+
+export function clusterFindings(cluster: ClusterResponse, members: readonly Health[], { certificates, fromServers }: Options): Finding[] {
+  const epochs = new Set(members.filter((each) => each.epoch !== null && each.status === "active").map((each) => each.epoch));
+  // A ready voter reaches a quorum.
+  const hasQuorum = members.some((each) => each.votes && reachesQuorum(each));
+  const isCoordinatorGone = members.some((each) => each.id === cluster.coordinator && isGone(each));
+  const findings = [
+    ...members.flatMap((each) => [...checkMember(each, { cluster, members, hasQuorum }), ...checkWorker(each), ...checkStalls(each)]),
+    ...certificates,
+    ...members.flatMap(checkSettings),
+    ...checkVersions(members),
+    checkFormat(cluster, members),
+    ...checkTombstones(cluster),
+    finding(
+      "epochs",
+      epochs.size <= 1,
+      [...epochs].join(", "),
+      "a datacenter in an older epoch catches up by itself; if it does not, see its log",
+    ),
+    ...(fromServers.store ? storesByServers(members) : []),
+    ...(fromServers.temporal ? temporalByServers(cluster) : []),
+  ];
+  if (cluster.replica.status === "joining" || cluster.replica.status === "removed") findings.push(checkNonMember(cluster));
+  else if (cluster.reconfiguration !== null || !isCoordinatorGone) findings.push(checkReconfiguration(cluster, hasQuorum));
+  return findings;
+}
+
+/** It responds at neither address. That is one finding, so its effects on other checks are not reported again. */
+function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
+  return !reachable && !refuses && tlsHint === null && ownProblems === null;
+}
+
+/** A server is ready only while its store is durable and has free space, and it reports the store's other problems as warnings. */
+function storesByServers(members: readonly Health[]): Finding[] {
+  const healthy = members.filter(({ ready, warnings = [] }) => ready && warnings.length === 0);
+  return namesByStore(healthy).map(([store, names]) => finding(store, true, `no problem reported by ${names.join(", ")}`, ""));
+}
+
+/** The state of changes comes from a query to the coordinator's workflow, which needs its Temporal and a worker. */
+function temporalByServers(cluster: ClusterResponse): Finding[] {
+  // A datacenter in no cluster may see the coordinator of another one in a shared Temporal.
+  if (cluster.reconfiguration === null || cluster.coordinator === null) return [];
+  return [finding("Temporal", true, `runs the coordinator in ${coordinatorName(cluster)}`, "")];
+}
+
+/** The finding for a datacenter that belongs to no cluster, and so knows nothing about one. */
+function checkNonMember({ replica }: ClusterResponse): Finding {
+  return finding(
+    "datacenter that was asked",
+    false,
+    `${replica.status}: it is in no cluster`,
+    "a new datacenter waits for `epoxy init` or `epoxy members add`. One that was a member has lost its storage: run `epoxy doctor` at another datacenter, with --api URL",
+  );
+}
+
+function checkReconfiguration(cluster: ClusterResponse, hasQuorum: boolean): Finding {
+  const { reconfiguration } = cluster;
+  if (reconfiguration === null)
+    return finding(
+      "reconfiguration",
+      false,
+      "not known",
+      `${coordinatorName(cluster)} has the coordinator: check that it responds, and that its Temporal and a worker run there${hasQuorum ? ". Reads and writes still work" : ""}`,
+    );
+  const isLate = reconfiguration.phase !== "settled" && Date.now() - reconfiguration.since > 3_600_000;
+  return finding(
+    "reconfiguration",
+    !isLate,
+    reconfiguration.phase,
+    "a change has been in progress for over an hour: `epoxy members` shows what it waits for, `epoxy members cancel` cancels it",
+  );
+}
+
+const noQuorum =
+  'No reachable voter has a quorum, so members cannot be changed now. If a majority is lost for good: docs/operating/recovery.md, "A majority is lost for good"';
+
+type Survey = { readonly cluster: ClusterResponse; readonly members: readonly Health[]; readonly hasQuorum: boolean };
+
+function checkMember(member: Health, survey: Survey): Finding[] {
+  const { cluster, members, hasQuorum } = survey;
+  const { coordinator, reconfiguration } = cluster;
+  const isSettled = reconfiguration?.phase === "settled";
+  const name = `datacenter ${member.id} (${member.name})`;
+  const takeover =
+    member.id === coordinator ? "epoxy --api URL members takeover (URL: the datacenter that takes over the coordinator), then " : "";
+  if (member.refuses)
+    return [
+      finding(
+        name,
+        false,
+        member.problems.join("; "),
+        "it responds, but refuses this request: if it is for the token, give its servers the same tokens as the others",
+      ),
+    ];
+  if (member.tlsHint !== null) return [finding(name, false, member.problems.join("; "), member.tlsHint)];
+  if (!member.reachable) {
+    const start = `start its servers, or repair the connection to ${member.apiUrl}`;
+    const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
+    const found = `${conditionOf(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
+    if (!isGone(member)) return [finding(name, false, found, `its peers reach it, so check the connection from here to ${member.apiUrl}`)];
+    const waits = member.id === coordinator && reconfiguration === null ? "it has the coordinator, so membership changes wait: " : "";
+    return [finding(name, false, found, hasQuorum ? `${waits}${start}; if it is lost for good: ${replace}` : `${start}. ${noQuorum}`)];
+  }
+  // A voter cannot be joining, nor can any member while no change is in progress. If one says so, its storage was wiped.
+  if (member.status === "joining" && (member.votes || isSettled))
+    return [
+      finding(
+        name,
+        false,
+        `joining, although ${member.votes ? "it is a voter" : "no membership change is in progress"}: its storage was wiped`,
+        hasQuorum
+          ? `epoxy members rejoin ${member.name} (docs/operating/recovery.md, "A disk is lost, or older than it was")`
+          : `start the others. ${noQuorum}`,
+      ),
+    ];
+  return checkRunning(name, member, survey);
+}
+
+function checkRunning(name: string, member: Health, { members }: Survey): Finding[] {
+  const isOut = (each: Health) => isGone(each) || hasStoreFault(each);
+  const gone = members.filter(isOut).map(({ id }) => id);
+  const voters = members.filter(({ votes }) => votes);
+  // Without a majority no voter is ready. The findings are the voters that are gone, not those that wait for them.
+  const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
+  const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);
+  // A learner need not be ready. A voter must be, even while it resyncs and reports that it is learning.
+  const isAsExpected = member.ready || waitsForOthers || (member.status !== "active" && !member.votes);
+  return [
+    finding(
+      name,
+      isAsExpected,
+      member.ready
+        ? `${member.status}, ready, ${(member.roundTripMs ?? 0).toFixed(0)} ms`
+        : `${member.status}, not ready: ${member.problems.join("; ")}`,
+      `${hasStoreFault(member) ? `start or repair its ${member.store}: ` : ""}see the reasons above, and its server's log`,
+    ),
+    finding(
+      `${name} clock`,
+      Math.abs(secondsAhead) <= clockAheadSecondsMax,
+      secondsAhead === 0 ? "as here, to a second" : `${Math.abs(secondsAhead)} s ${secondsAhead > 0 ? "ahead of" : "behind"} here`,
+      "synchronize both clocks by NTP: peers refuse each other if a clock is wrong",
+    ),
+    ...(member.warnings ?? []).map((warning) => failure(`${name} ${member.store}`, warning)),
+    ...(member.status === "active" && !hasStoreFault(member) ? checkPeers(name, member, gone) : []),
+  ];
+}
+
+/** A server keeps serving with its previous settings and its open connections, so these faults would otherwise show at its next restart. */
+function checkSettings({ id, name, settingsProblems = [] }: Health): Finding[] {
+  const remedy = "correct its files before its next restart, and run `epoxy config check` there";
+  return settingsProblems.map((problem) => finding(`datacenter ${id} (${name}) settings`, false, problem, remedy));
+}
+
+function checkWorker({ id, name, hasWorker }: Health): Finding[] {
+  return hasWorker === false ? [finding(`datacenter ${id} (${name}) worker`, false, `${name} has no worker`, WORKER_REMEDY)] : [];
+}
+
+function checkStalls({ id, name, stalls }: Health): Finding[] {
+  return stalls.map(({ kind, found, remedy }) => finding(`datacenter ${id} (${name}) ${kind}`, false, found, remedy));
+}
+
+/** @param gone the datacenters that have a finding of their own */
+function checkPeers(name: string, { hears, untold }: Health, gone: readonly number[]): Finding[] {
+  if (hears === null && untold === null) return [];
+  const { heard, silent } = hears ?? { heard: [], silent: [] };
+  const parts = [
+    ...(heard.length === 0 ? [] : [`reaches ${heard.join(", ")}`]),
+    ...(silent.length === 0 ? [] : [`${heard.length === 0 ? "does not reach" : "not"} ${silent.join(", ")}`]),
+  ];
+  const found = untold === null ? parts.join(", ") || "none" : `not known: ${untold}`;
+  return [
+    finding(
+      `${name} peers`,
+      untold === null && silent.every((id) => gone.includes(id)),
+      found,
+      untold === null
+        ? "check that those datacenters run, that they can be reached from there at their peer addresses (`epoxy members`), and that all have the same peer secret, and certificates of one CA. The log there has the reason"
+        : "check that the queried datacenter can reach it at its peer address (`epoxy members`), and that both have the same peer secret, build and CA",
+    ),
+  ];
+}
+
+function checkVersions(members: readonly Health[]): Finding[] {
+  const builds = [...new Set(members.flatMap(({ build }) => build ?? []))];
+  if (builds.length === 0) return [];
+  const replicasByBuild = builds.map(
+    (build) => `${build} (${members.flatMap(({ id, build: its }) => (its === build ? [id] : [])).join(", ")})`,
+  );
+  return [
+    finding(
+      "versions",
+      builds.length === 1,
+      builds.length === 1 ? (builds[0] as string) : replicasByBuild.join(", "),
+      "an upgrade is not finished: restart the older datacenters with the newer build, one after the other",
+    ),
+  ];
+}
+
+/** An older format is no problem. It is needed for as long as a datacenter may have to go back to its previous build. */
+function checkFormat({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding {
+  const known = Math.min(...members.map(({ knowsFormat }) => knowsFormat));
+  const hint = `${format}. All datacenters know ${known}: once none needs its previous build any more, run \`epoxy members upgrade\``;
+  return finding("format", true, members.length > 0 && known > format ? hint : `${format}`, "");
+}
+
+/** Never a problem: it reports how much space purging tombstones would free. */
+function checkTombstones({ deletedKeys, forgetsDeletedKeys, store = "Redis" }: ClusterResponse): Finding[] {
+  if (deletedKeys == null) return [];
+  if (deletedKeys.count === 0) return [finding("deleted keys", true, "0", "")];
+  const size = deletedKeys.bytes < 1e5 ? "under 0.1" : `about ${(deletedKeys.bytes / 1e6).toFixed(1)}`;
+  const cost = `${deletedKeys.count.toLocaleString("en")} (${size} MB of tombstones in ${store})`;
+  const end =
+    forgetsDeletedKeys === true ? "each is purged after a day or two" : "`epoxy members purge-tombstones` explains how to purge them";
+  return [finding("deleted keys", true, `${cost}; ${end}`, "")];
+}

@@ -1,0 +1,118 @@
+/** The health of one datacenter. "Here" is the machine of the command, or for the console the server that it came from. */
+import type { ClusterResponse, Member } from "../epoxy-client/src/types.ts";
+import { type Progress, type Stall, stallsOf } from "./stalls.ts";
+
+export type Database = NonNullable<ClusterResponse["store"]>;
+
+export const WORKER_REMEDY =
+  "run `epoxy start` or `epoxy worker` there, with the store of its server. Without a worker it cannot join, leave or coordinate a membership change";
+
+export type Health = {
+  readonly id: number;
+  readonly name: string;
+  /** The status that the replica reports, or the one in the list of members if it cannot be reached. */
+  readonly status: string;
+  /** Whether it is a voter of the newest epoch, whatever status it reports. A member that is leaving may still be one. */
+  readonly votes: boolean;
+  readonly apiUrl: string;
+  readonly reachable: boolean;
+  /** It responds, but refuses the client or the token. */
+  readonly refuses: boolean;
+  /** What to do about a TLS connection that failed, for example because of its certificate. null: something else is wrong, or nothing. */
+  readonly tlsHint: string | null;
+  readonly ready: boolean;
+  /** Why it is not ready, in words. */
+  readonly problems: readonly string[];
+  /** The problems that it reports through its peer port. null: it did not respond there. */
+  readonly ownProblems: readonly string[] | null;
+  /** Another datacenter or another cluster responds at its API address. */
+  readonly foreign: boolean;
+  readonly epoch: number | null;
+  readonly roundTripMs: number | null;
+  /** How far its clock is ahead of this machine's. Exact only to a second, like the header Date. */
+  readonly clockAheadMs: number | null;
+  readonly build: string | null;
+  /** The database of its store. null: it does not respond. */
+  readonly store: Database | null;
+  /** The newest cluster format that all its processes support; 1 if it does not report that. */
+  readonly knowsFormat: number;
+  /** Whether a worker runs there. null: not known. */
+  readonly hasWorker: boolean | null;
+  /** The peers that its server can and cannot reach. null: not known. `status --json` prints these names. */
+  readonly hears: { readonly heard: readonly number[]; readonly silent: readonly number[] } | null;
+  /** Why the queried server could not get this datacenter's own report. null: it has the report, or gives no reason. */
+  readonly untold: string | null;
+  /** A refused reload, or certificates that fail the handshake test. Absent if there is none, or its build does not report them. */
+  readonly settingsProblems?: readonly string[];
+  readonly stalls: readonly Stall[];
+  /** Problems of its store that leave it ready, such as missing Redis permissions or a long-held snapshot, each as "what: remedy". */
+  readonly warnings?: readonly string[];
+};
+
+/** A datacenter's own report. Older builds omit some fields. */
+export type OwnView = Progress & {
+  readonly build?: string;
+  readonly store?: Database;
+  readonly settingsProblems?: readonly string[];
+  readonly processes?: readonly { readonly format: number }[];
+  readonly hasWorker?: boolean | null;
+  readonly status?: string;
+  readonly epoch?: number;
+  readonly problems?: readonly string[];
+  readonly voters?: readonly number[];
+  readonly peers?: readonly { readonly id: number; readonly reachable: boolean; readonly roundTripMs?: number | null }[];
+};
+export type MemberReport = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
+
+type ReportedField = "build" | "knowsFormat" | "hasWorker" | "hears" | "ownProblems" | "untold" | "settingsProblems" | "stalls";
+
+/** The fields that do not depend on whether the datacenter's API can be reached from here. */
+export function reportedFields(
+  member: Member,
+  reported: MemberReport | undefined,
+): Pick<Health, "id" | "name" | "apiUrl" | "votes" | ReportedField> {
+  const { id, name, apiUrl } = member;
+  const { build = null, settingsProblems = [], processes, peers } = reported?.own ?? {};
+  const ids = (reachable: boolean) => peers?.filter((peer) => peer.reachable === reachable).map((peer) => peer.id) ?? [];
+  const hears = peers === undefined ? null : { heard: ids(true), silent: ids(false) };
+  return {
+    id,
+    name,
+    apiUrl,
+    votes: member.status === "active",
+    build,
+    knowsFormat: Math.min(...(processes ?? [{ format: 1 }]).map(({ format }) => format)),
+    hasWorker: reported?.own?.hasWorker ?? null,
+    hears,
+    ownProblems: reported?.own == null ? null : (reported.own.problems ?? []),
+    untold: reported?.error ?? null,
+    ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
+    stalls: stallsOf(reported?.own ?? {}),
+  };
+}
+
+/** Marks the leaving members that still vote. */
+export function withLeavingVoters(members: readonly Health[], cluster: ClusterResponse, reports: readonly MemberReport[]): Health[] {
+  const voters = reports.find(({ id }) => id === cluster.replica.id)?.own?.voters;
+  return members.map((health) => {
+    if (!cluster.replicas.some(({ id, status }) => id === health.id && status === "leaving")) return health;
+    // Older servers do not list the voters. A leaving member then counts as one unless it says otherwise.
+    return { ...health, votes: voters?.includes(health.id) ?? (health.status === "active" || health.status === "leaving") };
+  });
+}
+
+/** The names of the datacenters that use each database. Those whose store is not known are left out. */
+export function namesByStore(members: readonly Health[]): (readonly [Database, string[]])[] {
+  const databases = new Set(members.flatMap(({ store }) => store ?? []));
+  return [...databases].map((database) => [database, members.filter(({ store }) => store === database).map(({ name }) => name)]);
+}
+
+/** Whether the datacenter reaches a quorum: it is ready, or its only problem is a full store, which still allows linearizable reads. */
+export function reachesQuorum({ ready, problems }: Health): boolean {
+  return ready || (problems.length > 0 && problems.every((problem) => /at its maxmemory|^PostgreSQL has no disk space left/.test(problem)));
+}
+
+/** Whether its own store keeps the datacenter from serving. It may then also lose contact with its peers, although the network works. */
+export function hasStoreFault(member: Health): boolean {
+  return !reachesQuorum(member) && member.problems.some((problem) => problem.startsWith(`${member.store} `));
+}
