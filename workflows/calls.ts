@@ -21,6 +21,9 @@ export class StepRefused extends Error {
  */
 const ROUND_ATTEMPTS = [2, 8, 30, 120] as const;
 
+/** A summary is one line in Temporal's UI, but a URL or a list of voters may be long. */
+const SUMMARY_CHARACTERS_MAX = 200;
+
 const FIVE_SECONDS = { startToCloseTimeout: "5 seconds", cancellationType: ActivityCancellationType.TRY_CANCEL } as const;
 /** Activities send a heartbeat every second. Without one for this long, the activity's worker has ended. */
 const heartbeatTimeout = "5 seconds";
@@ -67,7 +70,7 @@ export async function retryUntilDone<T>({ timing, clusterId, options, summary, r
     const initialInterval = round < 2 ? timing.retryFirstMs : timing.retryMaxMs;
     const retry = { initialInterval, backoffCoefficient: 2, maximumInterval: timing.retryMaxMs, maximumAttempts };
     try {
-      return await run(activitiesFor(clusterId, { ...options, retry, summary }));
+      return await run(activitiesFor(clusterId, { ...options, retry, summary: shortened(summary) }));
     } catch (error) {
       if (isCancellation(error) || !(error instanceof ActivityFailure)) throw error;
       const { code, message, final } = describe(error);
@@ -75,6 +78,11 @@ export async function retryUntilDone<T>({ timing, clusterId, options, summary, r
       onError(message);
     }
   }
+}
+
+function shortened(summary: string): string {
+  const characters = [...summary];
+  return characters.length > SUMMARY_CHARACTERS_MAX ? `${characters.slice(0, SUMMARY_CHARACTERS_MAX - 1).join("")}…` : summary;
 }
 
 /** Runs an activity that nothing depends on, with at most two attempts. Its failure is ignored. */

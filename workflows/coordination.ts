@@ -83,6 +83,11 @@ export function plannable(c: Coordination): Plannable {
   return { desired: c.state.desired, learned: c.state.learned, view: c.state.view };
 }
 
+/** A replica's datacenter, for the summaries in Temporal's UI. */
+export function nameOf(c: Coordination, id: number): string {
+  return c.state.view?.members.members.find((m) => m.id === id)?.name ?? `replica ${id}`;
+}
+
 export function addHistory(c: Coordination, text: string): void {
   const entry = { at: Date.now(), generation: c.state.desired.generation, text };
   c.state = { ...c.state, history: [...c.state.history, entry].slice(-HISTORY_ENTRIES_MAX) };
@@ -180,7 +185,7 @@ export async function refresh(c: Coordination, onError: (message: string) => voi
       await retryUntilDone({
         timing,
         options: OPTIONS.change,
-        summary: "read the cluster",
+        summary: "read the members and voters",
         run: (a) => a.readCluster({ fresh: true }),
         onError,
       }),

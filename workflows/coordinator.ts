@@ -78,7 +78,8 @@ export async function coordinator(input: messages.CoordinatorInput): Promise<voi
     reconcile(c);
     publish(c, published);
     if (historyIsLong(c)) break;
-    const woken = await condition(() => c.wake !== seen, c.timing.refreshMs);
+    const summary = c.phase === "settled" ? "idle until the next change" : "wait for the change in progress";
+    const woken = await condition(() => c.wake !== seen, c.timing.refreshMs, { summary });
     if (!woken) await refresh(c, (message) => addHistory(c, message));
   }
   await close(c, voterLoop);
@@ -266,7 +267,8 @@ function failure(code: string, message: string): ApplicationFailure {
 async function awaitSettled(c: Coordination, { generation, ms }: messages.AwaitSettled): Promise<messages.Settled> {
   const settled = () => c.state.settledGeneration >= generation;
   // A closing run does not wait for these clients. They retry on the next run.
-  await condition(() => settled() || c.closing, Math.max(1, Math.min(ms, SETTLED_WAIT_MS_MAX)));
+  const summary = `a client waits until generation ${generation} is settled`;
+  await condition(() => settled() || c.closing, Math.max(1, Math.min(ms, SETTLED_WAIT_MS_MAX)), { summary });
   return { settled: settled(), generation: c.state.desired.generation, epoch: c.state.view?.epoch ?? 0 };
 }
 

@@ -140,7 +140,7 @@ async function learnInScope(l: Learning, request: messages.BeginLearning): Promi
     if (error instanceof StepRefused) {
       show(l, { error: error.message });
       const seen = l.wake;
-      await condition(() => l.wake !== seen, l.timing.failedHoldMs);
+      await condition(() => l.wake !== seen, l.timing.failedHoldMs, { summary: "wait before retrying a refused step" });
     } else if (!isCancellation(error)) throw error;
   } finally {
     l.scope = null;
@@ -153,7 +153,7 @@ async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, 
     if (!l.copyDone) l.copyDone = await transferSnapshot(l, learnId, sources, scope);
     if (!l.copyDone) return;
     for (;;) {
-      const summary = `catch up to ${LAG_MAX} instances behind`;
+      const summary = `catch up until at most ${LAG_MAX} log entries behind`;
       const { lag, reached } = await retryUntilDone({
         timing: l.timing,
         options: OPTIONS.snapshot,
@@ -170,7 +170,7 @@ async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, 
   }
   for (let requestCount = -1; requestCount !== l.requestCount; ) {
     requestCount = l.requestCount;
-    const summary = "report to the coordinator";
+    const summary = "report to the coordinator that the snapshot is complete";
     await retryUntilDone({ timing: l.timing, options: OPTIONS.notify, summary, run: (a) => a.reportStatus({ learnId }), onError });
   }
   show(l, { stage: "joined", error: null });

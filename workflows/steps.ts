@@ -11,6 +11,7 @@ import {
   type Coordination,
   type Fiber,
   inTurn,
+  nameOf,
   plannable,
   refresh,
   setError,
@@ -48,7 +49,9 @@ async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promis
   const text = `${fiber.ticket}: ${refusal.message}`;
   if (last?.text !== text) addHistory(c, text);
   const { generation } = c.state.desired;
-  await condition(() => c.state.desired.generation !== generation, c.timing.failedHoldMs);
+  await condition(() => c.state.desired.generation !== generation, c.timing.failedHoldMs, {
+    summary: "wait before retrying a refused step",
+  });
   // Nothing else reads the cluster during this wait, and the datacenter's Temporal may be back.
   if (refusal.code === stepRefusals.withoutTemporal) await refresh(c, (message) => setError(c, fiber, message));
 }
@@ -66,7 +69,7 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
     case "demote":
       return requestVoterChange(c, fiber, "leave", step.id);
     case "markLeaving":
-      return change(c, fiber, "leaving", `mark replica ${step.id} as leaving`, (a) =>
+      return change(c, fiber, "leaving", `mark ${nameOf(c, step.id)} as leaving`, (a) =>
         a.updateMember({ id: step.id, fields: { leaving: true } }),
       );
     case "handOver":
@@ -100,7 +103,8 @@ function isReachable(c: Coordination, id: number): boolean {
  */
 async function waitForSuccessor(c: Coordination, fiber: Fiber, step: NextStep, to: number): Promise<void> {
   setStage(c, fiber, `waits for replica ${to}, which will have the coordinator next, but does not answer`);
-  if (await condition(() => isOver(c, fiber, step), c.timing.pollMaxMs)) return;
+  const summary = `wait until ${nameOf(c, to)} responds, to hand the coordinator over`;
+  if (await condition(() => isOver(c, fiber, step), c.timing.pollMaxMs, { summary })) return;
   await refresh(c, (message) => setError(c, fiber, message));
 }
 
@@ -122,13 +126,20 @@ async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void
     onError,
   });
   if (id !== null)
-    return change(c, fiber, "registering", `register the store of replica ${id}`, (a) => a.registerIncarnation({ id, incarnation }));
+    return change(c, fiber, "registering", `register the store of ${name}`, (a) => a.registerIncarnation({ id, incarnation }));
   setStage(c, fiber, "admission");
   const { clusterId } = plannable(c).view;
   const member = { name, peerUrl, apiUrl, voter };
   await inTurn(c, async () => {
     const run = (a: Activities) => a.admitMember({ member, incarnation });
-    const admitted = await retryUntilDone({ timing: c.timing, clusterId, options: OPTIONS.change, summary: `admit ${name}`, run, onError });
+    const admitted = await retryUntilDone({
+      timing: c.timing,
+      clusterId,
+      options: OPTIONS.change,
+      summary: `add ${name} to the members`,
+      run,
+      onError,
+    });
     takeView(c, admitted.view);
     // If the fiber was cancelled in the meantime, the new member is not wanted, and another fiber removes it.
     if (CancellationScope.current().consideredCancelled) return;
@@ -143,7 +154,7 @@ async function update(c: Coordination, fiber: Fiber, { id, name, peerUrl, apiUrl
   const learner = members.members.find((m) => m.id === id && !m.voter && m.incarnation !== null);
   // A learner's store may have been emptied since its snapshot transfer. So request learning again before it becomes a voter.
   if (voter && learner !== undefined && !voters.includes(id)) await requestLearning(c, fiber, learner, peerUrl);
-  await change(c, fiber, "updating", `update replica ${id}`, (a) =>
+  await change(c, fiber, "updating", `update the addresses and role of ${name}`, (a) =>
     a.updateMember({ id, fields: { name, peerUrl, apiUrl, voter, leaving: false } }),
   );
 }
@@ -169,7 +180,7 @@ async function learn(c: Coordination, fiber: Fiber, id: number, entry: Wanted): 
     const member = plannable(c).view.members.members.find((m) => m.id === id);
     if (member === undefined) return;
     await requestLearning(c, fiber, member, entry.peerUrl);
-    if (await condition(isDone, pollMs)) return;
+    if (await condition(isDone, pollMs, { summary: `wait for the snapshot transfer to ${member.name}` })) return;
     await refresh(c, (message) => setError(c, fiber, message));
     if (isDone()) return;
   }
@@ -184,7 +195,7 @@ async function requestLearning(c: Coordination, fiber: Fiber, member: Member, ur
     timing: c.timing,
     clusterId,
     options: OPTIONS.notify,
-    summary: `start the snapshot transfer of replica ${member.id} (${member.name})`,
+    summary: `start the snapshot transfer to ${member.name}`,
     run: (a) => a.beginLearning(input),
     onError: (message) => setError(c, fiber, message),
   });
@@ -210,7 +221,7 @@ async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequ
 /** Gives the coordinator to another datacenter, with all requests that are not carried out yet. No request is accepted from then on. */
 async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void> {
   try {
-    await change(c, fiber, "handing over", `hand the coordinator over to datacenter ${to}`, (a) => {
+    await change(c, fiber, "handing over", `hand the coordinator over to ${nameOf(c, to)}`, (a) => {
       c.handingOver = true;
       const waiting = waitingOf(c.state.desired);
       const pending = waiting.wanted.length === 0 ? [] : [{ name: "goOnWith", argument: waiting }];
@@ -238,10 +249,10 @@ async function drop(c: Coordination, fiber: Fiber, id: number): Promise<void> {
   const member = members.members.find((m) => m.id === id);
   if (member?.incarnation != null && member.voter) {
     setStage(c, fiber, "telling it to stop learning");
-    await tryBriefly(clusterId, `cancel the snapshot transfer of replica ${id}`, (a) =>
+    await tryBriefly(clusterId, `cancel the snapshot transfer to ${member.name}`, (a) =>
       a.abortLearning({ id, learnId: learnIdOf(member) }),
     );
   }
-  await change(c, fiber, "leaving", `drop replica ${id}`, (a) => a.dropMember({ id }));
+  await change(c, fiber, "leaving", `remove ${nameOf(c, id)} from the members`, (a) => a.dropMember({ id }));
   addHistory(c, `replica ${id} is gone`);
 }

@@ -4,7 +4,7 @@
 import { CancellationScope, condition, isCancellation } from "@temporalio/workflow";
 import { stepRefusals } from "../protocol/errors.ts";
 import { OPTIONS, retryUntilDone, StepRefused } from "./calls.ts";
-import { type Coordination, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
+import { type Coordination, nameOf, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
 import { type NextStep, nextVoters } from "./plan.ts";
 
 /** A fiber at one of these steps will soon request a change of the voters. */
@@ -15,7 +15,9 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
   let backoffMs = 0;
   while (!c.closing) {
     await condition(() => c.closing || c.voterRequests.size > 0);
-    await condition(() => c.closing || !moreRequestsAreNear(c), c.timing.batchMs);
+    await condition(() => c.closing || !moreRequestsAreNear(c), c.timing.batchMs, {
+      summary: "collect changes of the voters for one epoch",
+    });
     const requests = [...c.voterRequests].filter(([, request]) => request.refusal === null);
     const ids = (kind: VoterRequest["kind"]) => requests.filter(([, request]) => request.kind === kind).map(([, request]) => request.id);
     const target = c.closing ? null : nextVoters(plannable(c).view.voters, ids("join"), ids("leave"));
@@ -36,7 +38,10 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
     backoffMs = lacksQuorum ? Math.min(c.timing.failedHoldMs, Math.max(c.timing.retryFirstMs, 2 * backoffMs)) : 0;
     // A worker that has just started may not have reached any peer yet, so the first retries follow soon. A new request ends the wait.
     const before = openRequests(c);
-    if (lacksQuorum) await condition(() => c.closing || openRequests(c) !== before, backoffMs);
+    if (lacksQuorum)
+      await condition(() => c.closing || openRequests(c) !== before, backoffMs, {
+        summary: "wait until enough of the next voters are available",
+      });
   }
 }
 
@@ -64,7 +69,7 @@ async function changeTo(
     }
   };
   const { clusterId, epoch } = plannable(c).view;
-  const summary = `voters ${voters.join(", ")} in epoch ${epoch + 1}`;
+  const summary = `change the voters to ${voters.map((id) => nameOf(c, id)).join(", ")} (epoch ${epoch + 1})`;
   const scope = new CancellationScope();
   const activity = scope.run(() =>
     retryUntilDone({
