@@ -1,5 +1,6 @@
-/** The console's data for leases: the first ones, with the first keys of each. */
+/** The console's data for leases: one page of them, with the first keys of each. */
 import type { Lease, Replica } from "../../proposals/api.ts";
+import type { LeaseId } from "../../protocol/types.ts";
 import { type JsonBytes, keyToJson } from "../http/json.ts";
 
 export type LeasesView = {
@@ -7,12 +8,12 @@ export type LeasesView = {
   readonly hasMore: boolean;
 };
 
-/** Kept small: each open page polls once a second, on the store connection that votes use. */
+/** Kept small: each open page polls it, on the store connection that votes use. */
 const LEASES_MAX = 20;
 const KEYS_MAX = 10;
 
-export async function leasesView(replica: Pick<Replica, "leases" | "leaseKeys">): Promise<LeasesView> {
-  const { entries } = await replica.leases(null, LEASES_MAX + 1);
+export async function leasesView(replica: Pick<Replica, "leases" | "leaseKeys">, after: LeaseId | null): Promise<LeasesView> {
+  const { entries } = await replica.leases(after, LEASES_MAX + 1);
   const leases = entries.slice(0, LEASES_MAX).map(async (lease) => {
     const { keys } = await replica.leaseKeys(lease.id, null, KEYS_MAX + 1);
     return { ...lease, keys: keys.slice(0, KEYS_MAX).map(keyToJson), hasMoreKeys: keys.length > KEYS_MAX };

@@ -12,10 +12,13 @@ import { cacheUnlessChanging } from "../console/recent-reconfiguration.ts";
 import { sessionView } from "../console/session-view.ts";
 import type { SubmittedChanges } from "../console/submitted-changes.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
-import { checkKey, parseQuery } from "../http/json.ts";
+import { checkKey, leaseFromJson, parseQuery } from "../http/json.ts";
+import { timeoutOf } from "../http/request-headers.ts";
 import { clusterView } from "./cluster.ts";
 import { addConsoleFiles } from "./console-files.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
+import { readTokenBase } from "./leases.ts";
+import { addCandidateCheckRoute } from "./members/candidate-check.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
 
 /** Instances that are undecided for less time are not shown as stuck. */
@@ -40,7 +43,12 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     const query = (place: Place) => (place.id === report.self ? instanceHere(deps, name) : others.instanceAt(place, name));
     return { datacenters: await instanceEverywhere(clusterView(report, null).replicas, query) };
   });
-  app.get("/console/leases", read, () => leasesView(deps.replica));
+  app.get("/console/leases", read, ({ originalUrl }) => {
+    const { after = "" } = parseQuery(originalUrl, ["after"]);
+    return leasesView(deps.replica, after === "" ? null : leaseFromJson(after, "query.after"));
+  });
+  app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
+  addCandidateCheckRoute(app, deps, others);
   app.get("/console/key", read, async (request) => {
     return keyView(deps, checkKey(parseQuery(request.originalUrl, ["key"]).key ?? "", "query.key"));
   });

@@ -116,7 +116,7 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
  *
  * @throws EpoxyError notReady while the replica lacks the members key
  */
-async function readTokenBase(deps: AppDeps, timeoutMs: number): Promise<number> {
+export async function readTokenBase(deps: AppDeps, timeoutMs: number): Promise<number> {
   assertActive(deps);
   const { value, version } = await deps.replica.read(MEMBERS_KEY, "local", timeoutMs);
   if (value === null) throw new EpoxyError("notReady", "this replica is learning: its snapshot transfer is not complete");

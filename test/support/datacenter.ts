@@ -16,6 +16,8 @@ export type TestNodes = {
   log(): string;
   /** To its server and its worker, or to one of them. */
   signal(name: NodeJS.Signals, part?: "server" | "worker"): void;
+  /** Kills both processes, calls `whileStopped`, and starts them again at the same addresses. */
+  restart(whileStopped: () => Promise<unknown>): Promise<void>;
   end(): Promise<void>;
 };
 export type TestDatacenter = TestNodes & { readonly redis: TestRedis };
@@ -59,10 +61,7 @@ export async function startNodes(
     child.once("exit", () => process.off("exit", endWithUs));
     return child;
   };
-  const children = [
-    run("server", "--api-listen", `127.0.0.1:${apiPort}`, "--peer-listen", `127.0.0.1:${peerPort}`, ...serverArgs),
-    run("worker"),
-  ];
+  let children: ChildProcess[] = [];
   const end = async () => {
     for (const child of children) {
       if (child.exitCode !== null || child.signalCode !== null) continue;
@@ -72,20 +71,28 @@ export async function startNodes(
     }
   };
   const api = apiAt(apiUrl);
-  try {
-    await eventually(`${name} responds`, hangTimeoutMs, async () => (await api.request("GET", "/healthz")).status === 200);
-    // Otherwise the worker would still load its modules while a test's writers take the CPU.
-    await eventually(
-      `${name}'s worker has started`,
-      hangTimeoutMs,
-      () => /waiting until the coordinator adds|the worker runs/.test(said) || children[1].exitCode !== null,
-    );
-  } catch (error) {
-    await end();
-    throw new Error(`${name} does not start:\n${said}`, { cause: error });
-  }
+  const start = async () => {
+    const logStart = said.length;
+    children = [
+      run("server", "--api-listen", `127.0.0.1:${apiPort}`, "--peer-listen", `127.0.0.1:${peerPort}`, ...serverArgs),
+      run("worker"),
+    ];
+    try {
+      await eventually(`${name} responds`, hangTimeoutMs, async () => (await api.request("GET", "/healthz")).status === 200);
+      // Otherwise the worker would still load its modules while a test's writers take the CPU.
+      await eventually(
+        `${name}'s worker has started`,
+        hangTimeoutMs,
+        () => /waiting until the coordinator adds|the worker runs/.test(said.slice(logStart)) || children[1].exitCode !== null,
+      );
+    } catch (error) {
+      await end();
+      throw new Error(`${name} does not start:\n${said}`, { cause: error });
+    }
+  };
+  await start();
   const signal = (name: NodeJS.Signals, part?: "server" | "worker") => {
     for (const [i, child] of children.entries()) if (part === undefined || part === ["server", "worker"][i]) child.kill(name);
   };
-  return { name, api, peerUrl, apiUrl, log: () => said, signal, end };
+  return { name, api, peerUrl, apiUrl, log: () => said, signal, restart: (whileStopped) => end().then(whileStopped).then(start), end };
 }

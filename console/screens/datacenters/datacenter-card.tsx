@@ -1,0 +1,90 @@
+import type { JSX } from "preact";
+import { hrefOf, navigate } from "../../core/router.ts";
+import { useSession } from "../../core/session.ts";
+import { Card } from "../../ui/layout.tsx";
+import { Badge, Notice, type Tone } from "../../ui/notice.tsx";
+import { type Datacenter, isAvailable } from "./datacenters.ts";
+import { Message } from "./message.tsx";
+
+type Props = { readonly datacenter: Datacenter };
+
+export function DatacenterCard({ datacenter }: Props): JSX.Element {
+  const session = useSession();
+  const { id, name, own, problem, isHere, status } = datacenter;
+  const [tone, label] = badgeOf(datacenter);
+  const facts = [
+    ["Role", roleOf(datacenter)],
+    ["Id", isHere ? `${id} (serves this page)` : String(id)],
+    ["API address", datacenter.apiUrl],
+    ["Peer address", datacenter.peerUrl],
+    ["Store", own === null ? null : (own.store ?? "Redis")],
+    ["Build", own?.build],
+    ["Worker", own?.hasWorker == null ? null : own.hasWorker ? "Running" : "None: membership changes need one"],
+  ] as const;
+  return (
+    <Card title={name} actions={<Badge tone={tone}>{label}</Badge>}>
+      {problem !== null && (
+        <Notice tone={tone === "bad" ? "bad" : "warning"}>
+          <Message text={problem} />
+        </Notice>
+      )}
+      <dl class="datacenter-facts">
+        {facts.map(([term, value]) => (
+          <div key={term}>
+            <dt>{term}</dt>
+            <dd class={value == null ? "muted" : undefined}>{value ?? "Not known"}</dd>
+          </div>
+        ))}
+        {own?.processes !== undefined && own.processes.length > 0 && (
+          <div>
+            <dt>Processes</dt>
+            <dd>
+              {own.processes.map((process) => (
+                <p key={process.name}>
+                  {process.name} {process.build !== own.build && <span class="muted">({process.build})</span>}
+                </p>
+              ))}
+            </dd>
+          </div>
+        )}
+      </dl>
+      {session.may("admin") && status !== "leaving" && <Actions datacenter={datacenter} />}
+    </Card>
+  );
+}
+
+function Actions({ datacenter }: Props): JSX.Element {
+  const { id, name, own } = datacenter;
+  const button = (label: string, style = ""): JSX.Element => (
+    <button
+      type="button"
+      class={`small ${style}`}
+      aria-label={`${label} ${name}`}
+      onClick={() => navigate(hrefOf("datacenters", { action: label.toLowerCase(), id: String(id) }))}
+    >
+      {label}
+    </button>
+  );
+  return (
+    <div class="actions">
+      {(!isAvailable(datacenter) || own?.id === null) && button("Rejoin", datacenter.condition === "lostData" ? "primary" : "")}
+      {button("Replace")}
+      {button("Remove", "danger")}
+    </div>
+  );
+}
+
+function badgeOf({ condition, status, own }: Datacenter): readonly [Tone, string] {
+  if (status === "leaving") return ["neutral", "Leaving"];
+  if (condition === "down") return ["bad", "Down"];
+  if (condition === "lostData") return ["bad", "Lost its data"];
+  if (condition === "notReady") return ["bad", "Not ready"];
+  if (condition === "unknown") return ["warning", "No report"];
+  if (own?.hasWorker === false) return ["warning", "No worker"];
+  return status === "joining" ? ["neutral", "Joining"] : ["good", "Up"];
+}
+
+function roleOf({ votes, isCoordinator, status }: Datacenter): string {
+  const role = votes ? "Voter" : status === "learning" ? "Learner" : "No vote";
+  return isCoordinator ? `${role}, coordinator` : role;
+}

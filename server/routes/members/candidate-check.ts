@@ -1,0 +1,73 @@
+/** `GET /console/candidate`: whether the datacenter at an address could join now. It changes nothing. */
+import type { FastifyInstance } from "fastify";
+import { EpoxyError } from "../../../protocol/errors.ts";
+import { CONTROL_CHARACTER, parseMember } from "../../../protocol/parse-member.ts";
+import type { Candidate, Others } from "../../console/others.ts";
+import type { AppDeps } from "../../http/app-deps.ts";
+import { isHttpUrl } from "../../http/http-url.ts";
+import { expected, parseQuery } from "../../http/json.ts";
+import { type Listed, mismatchOf, obstaclesOf, survey } from "./candidate.ts";
+
+export type CandidateCheck = {
+  /** The address for clients in the datacenter's settings. Null if it does not respond. */
+  readonly apiUrl: string | null;
+  /** `problem` is null for a check that passed. If the first one fails, there are no others. */
+  readonly checks: readonly { readonly title: string; readonly problem: string | null }[];
+};
+
+const REACHABLE = "It responds at its peer address";
+/** A problem may quote the response of a server that is not Epoxy's. */
+const PROBLEM_CHARACTERS_MAX = 500;
+
+export function addCandidateCheckRoute(app: FastifyInstance, deps: AppDeps, others: Pick<Others, "candidateAt">): void {
+  const admin = { config: { scope: "admin" as const }, schema: { hide: true } };
+  app.get("/console/candidate", admin, async ({ originalUrl, headers }) => {
+    // A server without tokens accepts a GET from any site's page. Such a page cannot set a header unless `allowedOrigins` lists it.
+    if (headers["epoxy-timeout-ms"] === undefined)
+      throw new EpoxyError("forbidden", "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms");
+    const surveyed = await survey(others, listedOf(originalUrl));
+    if (surveyed.candidate === null) return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
+    return checkCandidate(surveyed, surveyed.candidate, { cluster: deps.datacenter.cluster, format: deps.replica.report().format });
+  });
+}
+
+/** Accepts what `POST /v1/cluster/replicas` accepts. @throws EpoxyError badRequest */
+function listedOf(url: string): Listed {
+  const { name, peerUrl: bytes = "" } = parseQuery(url, ["name", "peerUrl"]);
+  const peerUrl = Buffer.from(bytes, "latin1").toString("utf8");
+  const parsed = parseMember({ name, peerUrl, apiUrl: peerUrl });
+  if (parsed.kind === "refused") throw new EpoxyError("badRequest", `the ${parsed.message}`);
+  if (!isHttpUrl(peerUrl) || CONTROL_CHARACTER.test(peerUrl)) throw expected("query.peerUrl", "a URL like https://host:7111");
+  return parsed.member;
+}
+
+/** Exported for its test. */
+export function checkCandidate(
+  listed: Listed,
+  candidate: Candidate,
+  { cluster, format }: { readonly cluster: string; readonly format: number },
+): CandidateCheck {
+  const { name } = listed;
+  const tooOld = `${name} supports format ${candidate.format}, but the cluster has format ${format}: install the release that the others run`;
+  return {
+    apiUrl: candidate.apiUrl,
+    checks: [
+      checkOf(REACHABLE, null),
+      checkOf("Its name and its cluster's name match", mismatchOf(listed, candidate, cluster)),
+      checkOf("Its store is empty", storeProblemOf(name, candidate)),
+      checkOf("It has a worker and is ready to join", obstaclesOf(name, candidate).join("; ") || null),
+      checkOf("Its build supports the cluster's format", candidate.format < format ? tooOld : null),
+    ],
+  };
+}
+
+function storeProblemOf(name: string, { state, id, clusterId }: Candidate): string | null {
+  if (state === "empty") return null;
+  if (state === "member")
+    return `the store of ${name} holds replica ${id} of the cluster ${clusterId}: check the address. Empty the store only if that replica is no longer needed`;
+  return `the store of ${name} holds ${state === "removed" ? "a removed replica" : "a restored backup"}: stop it, empty its store, and start it again`;
+}
+
+function checkOf(title: string, problem: string | null): CandidateCheck["checks"][number] {
+  return { title, problem: problem?.slice(0, PROBLEM_CHARACTERS_MAX) ?? null };
+}
