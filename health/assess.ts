@@ -4,6 +4,7 @@ import { clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
 import { type Finding, finding } from "./finding.ts";
 import { type Health, type OwnView, reportedFields, withLeavingVoters } from "./member.ts";
+import { STALLED_AFTER_MS } from "./stalls.ts";
 import { type Summary, summarize } from "./summary.ts";
 
 type Change = Omit<Reconfiguration, "phase"> & {
@@ -17,6 +18,7 @@ type Report = {
     | (OwnView & {
         readonly warnings?: readonly string[];
         readonly clockAheadMs?: number;
+        readonly stuck?: readonly { readonly instance: string; readonly sinceMs: number }[];
         readonly reconfiguration?: Change | null;
       })
     | null;
@@ -39,14 +41,17 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const reportOf = (wanted: number | null) => datacenters.find(({ id }) => id === wanted);
   const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
   const members = withLeavingVoters(reported, cluster, datacenters);
+  const summary = summarize(members);
   const findings = [
     ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }),
     ...failingSteps(change),
+    // Without a quorum, stuck instances are an effect and not a cause.
+    ...(summary.state === "unavailable" ? [] : stuckInstances(datacenters)),
   ];
   return {
     cluster,
     members: members.map((member) => ({ ...member, condition: conditionOf(member, members) })),
-    summary: summarize(members),
+    summary,
     findings,
     problems: findings.filter(({ ok }) => !ok),
   };
@@ -78,4 +83,11 @@ function failingSteps(change: Change | null): Finding[] {
   return (change?.replicas ?? []).flatMap(({ name, error }) =>
     error === null ? [] : [finding("membership change", false, `the change of ${name} is stalled: ${error}`, remedy)],
   );
+}
+
+function stuckInstances(reports: readonly Report[]): Finding[] {
+  const [first] = reports.flatMap(({ own }) => own?.stuck ?? []).filter(({ sinceMs }) => sinceMs >= STALLED_AFTER_MS);
+  if (first === undefined) return [];
+  const found = `log entry ${first.instance} has been undecided for over ${STALLED_AFTER_MS / 1_000} s`;
+  return [finding("instances", false, found, `run \`epoxy instance ${first.instance} --recover\`, or recover it under Diagnostics`)];
 }

@@ -1,7 +1,7 @@
 /** Describes stalled execution and frozen epochs, for `status`, `doctor` and the console. A datacenter can be ready despite either. */
 
 /** Both take well under a second normally, and a voter finishes an abandoned change of voters after five. */
-const STALLED_AFTER_MS = 10_000;
+export const STALLED_AFTER_MS = 10_000;
 
 /** What a datacenter reports about itself. Older builds have neither field. */
 export type Progress = {

@@ -1,7 +1,36 @@
+/** The banner above every screen. It appears only when something is wrong. */
 import type { JSX } from "preact";
+import { RequestError } from "../../epoxy-client/src/errors.ts";
 import { useCluster } from "../core/cluster.ts";
-import { ErrorNotice } from "../ui/notice.tsx";
+import { useHealth } from "../core/health.ts";
+import { hrefOf } from "../core/router.ts";
+import { useTraffic } from "../core/use-traffic.ts";
+import { Sentence, verdictOf } from "../ui/health.tsx";
+import { messageOf, Notice, sentenceOf } from "../ui/notice.tsx";
 
-export function HealthBanner(_props: { readonly isOverview: boolean }): JSX.Element | null {
-  return <ErrorNotice error={useCluster().error} />;
+export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): JSX.Element | null {
+  const { data, error } = useCluster();
+  const health = useHealth();
+  // The banner is on every screen, so the charts of the overview have no gap after a visit to another one.
+  useTraffic(data);
+  if (error !== null) {
+    const responds = error instanceof RequestError && error.status !== null && error.status < 500;
+    return (
+      <Notice tone="bad">
+        <strong>{responds ? "This server refuses to report the cluster's health." : "This server cannot be reached."}</strong>{" "}
+        {responds ? sentenceOf(messageOf(error)) : "Check that it runs, or open the console of another datacenter."} What you see may be out
+        of date.
+      </Notice>
+    );
+  }
+  if (health === undefined || isOverview) return null;
+  const { tone, label } = verdictOf(health);
+  if (tone === "good" || tone === "neutral") return null;
+  const [first] = health.problems;
+  const text = health.summary.state === "healthy" && first !== undefined ? `${first.check}: ${first.found}` : health.summary.text;
+  return (
+    <Notice tone={tone}>
+      <strong>{label}.</strong> <Sentence text={text} /> <a href={hrefOf("overview")}>See what to do</a>
+    </Notice>
+  );
 }

@@ -4,6 +4,8 @@ import type { GetReconfiguration } from "./recent-reconfiguration.ts";
 
 export type Overview = {
   readonly cluster: object;
+  /** The format that an upgrade through this server would move the cluster to. */
+  readonly newestFormat: number;
   readonly datacenters: readonly { readonly id: number; readonly own: OwnView | null; readonly error: string | null }[];
 };
 type InstanceAt = {
@@ -24,7 +26,7 @@ type OverviewDeps = OverviewPart & {
 export async function overview(
   cluster: object & { readonly clusterId: string | null; readonly coordinator: number | null; readonly replicas: readonly Place[] },
   { self, own, reconfiguration, others, isChanging }: OverviewDeps,
-): Promise<Overview> {
+): Promise<Omit<Overview, "newestFormat">> {
   others.keepOnly(cluster.replicas);
   const views = cluster.replicas.map(async (place) => {
     const { id } = place;

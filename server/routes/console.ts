@@ -35,7 +35,10 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();
-    return changes.follow((isChanging) => overview(clusterView(report, null), { self: report.self, ...overviewPart, others, isChanging }));
+    return changes.follow(async (isChanging) => ({
+      ...(await overview(clusterView(report, null), { self: report.self, ...overviewPart, others, isChanging })),
+      newestFormat: deps.formats.newest,
+    }));
   });
   app.get<{ Params: { name: string } }>("/console/instances/:name", read, async ({ params: { name } }) => {
     instanceIdOf(name);

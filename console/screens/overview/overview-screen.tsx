@@ -1,6 +1,89 @@
+import "./overview.css";
 import type { JSX } from "preact";
-import { PageHeader } from "../../ui/layout.tsx";
+import type { Assessment } from "../../../health/assess.ts";
+import { coordinatorName, describeChange } from "../../../health/describe-change.ts";
+import { useCluster } from "../../core/cluster.ts";
+import { useHealth } from "../../core/health.ts";
+import { hrefOf, type Route } from "../../core/router.ts";
+import { useTraffic } from "../../core/use-traffic.ts";
+import { Clause, Sentence, verdictOf } from "../../ui/health.tsx";
+import { Card, Empty, PageHeader } from "../../ui/layout.tsx";
+import { DatacenterTable } from "./datacenter-table.tsx";
+import { Topology } from "./topology.tsx";
+import { LatencyChart, TrafficChart } from "./traffic-charts.tsx";
 
-export function OverviewScreen(): JSX.Element {
-  return <PageHeader title="Overview" />;
+export function OverviewScreen({ route }: { readonly route: Route }): JSX.Element {
+  const { data, error } = useCluster();
+  const health = useHealth();
+  const samples = useTraffic(data);
+  if (data === undefined || health === undefined)
+    return (
+      <>
+        <PageHeader title="Overview" />
+        {error === null && <Empty>Querying the datacenters…</Empty>}
+      </>
+    );
+  const { cluster, members } = health;
+  return (
+    <>
+      <PageHeader title="Overview">
+        {members.length > 0 ? `Cluster ${cluster.name} · epoch ${cluster.epoch} · coordinator in ${coordinatorName(cluster)}` : undefined}
+      </PageHeader>
+      <Headline health={health} isStale={error !== null} />
+      {members.length > 0 && (
+        <>
+          {health.problems.length > 0 && <Problems health={health} />}
+          <div class="overview-panels">
+            <Card title="Round trips" actions={<a href={hrefOf("diagnostics", { tab: "network" })}>Matrix</a>}>
+              <Topology members={members} state={data} />
+            </Card>
+            <TrafficChart samples={samples} />
+            <LatencyChart samples={samples} members={members} route={route} />
+          </div>
+          <DatacenterTable members={members} state={data} latest={samples.at(-1)} />
+        </>
+      )}
+    </>
+  );
+}
+
+function Headline({ health, isStale }: { readonly health: Assessment; readonly isStale: boolean }): JSX.Element {
+  const { tone, label } = isStale ? { tone: "neutral", label: "Last known state" } : verdictOf(health);
+  const { cluster, summary } = health;
+  return (
+    <div class={`headline ${tone}`}>
+      <p role="status">
+        <strong>{label}</strong> <Sentence text={summary.text} />
+      </p>
+      {(cluster.reconfiguration?.phase ?? "settled") !== "settled" && (
+        <p>
+          In progress: {describeChange(cluster)}. <a href={hrefOf("datacenters")}>Follow the change</a>
+        </p>
+      )}
+    </div>
+  );
+}
+
+function Problems({ health }: { readonly health: Assessment }): JSX.Element {
+  return (
+    <Card title="Problems" actions={<a href={hrefOf("diagnostics")}>All checks</a>}>
+      <ul class="problems">
+        {health.problems.map(({ check, found, fix }, i) => (
+          <li key={`${i} ${check}`}>
+            <strong>{check}</strong>
+            <div>
+              <p>
+                <Clause text={found} />
+              </p>
+              {fix && (
+                <p class="muted">
+                  <Sentence text={fix} />
+                </p>
+              )}
+            </div>
+          </li>
+        ))}
+      </ul>
+    </Card>
+  );
 }

@@ -1,0 +1,47 @@
+/** The round trip from each datacenter to each other one. */
+import type { JSX } from "preact";
+import type { Member } from "../../../epoxy-client/src/types.ts";
+import type { ClusterState } from "../../core/cluster.ts";
+import { formatDuration } from "../../core/format.ts";
+import { Card, Empty } from "../../ui/layout.tsx";
+import { Badge } from "../../ui/notice.tsx";
+
+export function Matrix({ state: { cluster, datacenters } }: { readonly state: ClusterState }): JSX.Element {
+  const { replicas } = cluster;
+  const cell = (from: Member, to: Member) => {
+    const peer = datacenters.find(({ id }) => id === from.id)?.own?.peers.find(({ id }) => id === to.id);
+    if (peer === undefined) return <span class="muted">not known</span>;
+    if (!peer.reachable) return <Badge tone={to.status === "active" ? "bad" : "neutral"}>no reply</Badge>;
+    return peer.roundTripMs === null ? "…" : formatDuration(peer.roundTripMs);
+  };
+  if (replicas.length < 2) return <Empty>There is no other datacenter.</Empty>;
+  return (
+    <Card title="Round trips">
+      <p class="muted">Each row is what one datacenter measures with its heartbeats.</p>
+      <table class="stacked matrix">
+        <thead>
+          <tr>
+            <th scope="col">From</th>
+            {replicas.map(({ id, name }) => (
+              <th key={id} scope="col" class="number">
+                To {name}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {replicas.map((from) => (
+            <tr key={from.id}>
+              <th scope="row">{from.name}</th>
+              {replicas.map((to) => (
+                <td key={to.id} class={to === from ? "number muted self" : "number"} data-label={`To ${to.name}`}>
+                  {to === from ? "–" : cell(from, to)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}

@@ -1,0 +1,103 @@
+/** The load and the store of each datacenter. */
+import type { JSX } from "preact";
+import type { Assessment } from "../../../health/assess.ts";
+import type { Figures } from "../../../server/telemetry/figures.ts";
+import type { ClusterState } from "../../core/cluster.ts";
+import { formatBytes, formatCount, formatDuration } from "../../core/format.ts";
+import { hrefOf } from "../../core/router.ts";
+import type { Sample } from "../../core/traffic.ts";
+import { verdictOfMember } from "../../ui/health.tsx";
+import { Card } from "../../ui/layout.tsx";
+import { Badge } from "../../ui/notice.tsx";
+
+type Props = { readonly members: Assessment["members"]; readonly state: ClusterState; readonly latest: Sample | undefined };
+
+const COLUMNS = ["Writes/s", "Reads/s", "Write p50", "Write p99", "Fast path", "Log lag", "Keys"];
+
+export function DatacenterTable({ members, state, latest }: Props): JSX.Element {
+  return (
+    <Card title="Datacenters" actions={<a href={hrefOf("datacenters")}>Members</a>}>
+      <table class="stacked load">
+        <thead>
+          <tr>
+            <th scope="col">Name</th>
+            <th scope="col">Health</th>
+            {COLUMNS.map((column) => (
+              <th key={column} scope="col" class="number">
+                {column}
+              </th>
+            ))}
+            <th scope="col">Store</th>
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((member) => (
+            <Row key={member.id} member={member} state={state} latest={latest} />
+          ))}
+        </tbody>
+      </table>
+    </Card>
+  );
+}
+
+function Row({ member, state, latest }: Omit<Props, "members"> & { readonly member: Props["members"][number] }): JSX.Element {
+  const ownOf = (wanted: number | null) => state.datacenters.find(({ id }) => id === wanted)?.own;
+  const here = state.cluster.replica.id;
+  const figures = ownOf(member.id)?.figures;
+  const rates = latest?.rates[member.id];
+  // The lag of an unreachable datacenter is stale, since the others keep executing.
+  const lag = member.id === here ? 0 : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
+  const shown = (value: number | null | undefined, format = formatCount) => (value == null ? "–" : format(value));
+  const cells = [
+    shown(rates?.writes),
+    shown(figures?.reads === undefined ? null : rates?.reads),
+    shown(rates?.p50, formatDuration),
+    shown(rates?.p99, formatDuration),
+    shown(figures && fastPercent(figures), (percent) => `${formatCount(percent)}%`),
+    shown(lag),
+    shown(figures?.usage?.keys),
+  ];
+  const { tone, label } = verdictOfMember(member);
+  return (
+    <tr data-name={member.name}>
+      <th scope="row">{member.name}</th>
+      <td>
+        <Badge tone={tone}>{label}</Badge>
+      </td>
+      {cells.map((cell, i) => (
+        <td key={COLUMNS[i]} class="number" data-label={COLUMNS[i]}>
+          {cell}
+        </td>
+      ))}
+      <td>{member.store === null ? "–" : <StoreUsage name={member.name} store={member.store} usage={figures?.usage} />}</td>
+    </tr>
+  );
+}
+
+function fastPercent({ commits: { fast, slow, recovered } }: Figures): number | null {
+  return fast + slow + recovered === 0 ? null : (100 * fast) / (fast + slow + recovered);
+}
+
+function StoreUsage({
+  name,
+  store,
+  usage,
+}: {
+  readonly name: string;
+  readonly store: string;
+  readonly usage: Figures["usage"];
+}): JSX.Element {
+  if (usage?.usedBytes == null) return <>{store}</>;
+  const { usedBytes, capacityBytes } = usage;
+  return (
+    <>
+      {store}, {formatBytes(usedBytes)}
+      {capacityBytes !== null && (
+        <>
+          <span class="muted"> of {formatBytes(capacityBytes)}</span>
+          <meter aria-label={`Store usage of ${name}`} value={usedBytes / capacityBytes} low={0.8} high={0.9} optimum={0} />
+        </>
+      )}
+    </>
+  );
+}

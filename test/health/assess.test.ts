@@ -1,0 +1,44 @@
+/** The console's view of health. test/cli covers the summary and the checks themselves. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { assess } from "../../health/assess.ts";
+
+const ids = [1, 2, 3];
+const settled = { generation: 1, phase: "settled", since: Date.now(), detail: "", workflowUrl: null, replicas: [] };
+
+/** Three voters whose reports have only the fields of the oldest builds, and `changes`. A null report is a datacenter that is down. */
+function assessed(changes: Record<number, object | null> = {}) {
+  const replicas = ids.map((id) => ({ id, name: `dc-${id}`, status: "active", peerUrl: "http://peer", apiUrl: "http://api" }));
+  const datacenters = ids.map((id) => {
+    if (changes[id] === null) return { id, own: null, error: "connection refused" };
+    const peers = ids.filter((peer) => peer !== id).map((peer) => ({ id: peer, reachable: changes[peer] !== null }));
+    const reconfiguration = id === 1 ? settled : null;
+    return { id, own: { build: "1", status: "active", epoch: 3, problems: [], peers, reconfiguration, ...changes[id] }, error: null };
+  });
+  return assess({ cluster: { clusterId: "c", epoch: 3, coordinator: 1, replica: { id: 1, status: "active" }, replicas }, datacenters });
+}
+const problemsOf = (changes) => assessed(changes).problems.map(({ check, found }) => `${check}: ${found}`);
+
+test("a healthy cluster has no problems, and a datacenter that is down is one", () => {
+  assert.deepEqual([assessed().summary.text, problemsOf({})], ["all 3 voters are ready; writes survive 1 failure", []]);
+  assert.equal(assessed({ 3: null }).summary.text, "dc-3 is down; one more failure stops writes");
+  assert.deepEqual(problemsOf({ 3: null }), ["datacenter 3 (dc-3): dc-3 is down: connection refused"]);
+});
+
+test("a stalled join is a problem although all voters are ready", () => {
+  const replicas = [{ name: "dc-4", stage: "health check", error: "it does not respond" }];
+  assert.deepEqual(problemsOf({ 1: { reconfiguration: { ...settled, phase: "checking", replicas } } }), [
+    "membership change: the change of dc-4 is stalled: it does not respond",
+  ]);
+});
+
+test("a missing worker, an outage of Temporal, a wrong clock, a store's warning and a stuck instance are problems", () => {
+  for (const [change, expected] of [
+    [{ hasWorker: false }, "datacenter 1 (dc-1) worker: dc-1 has no worker"],
+    [{ reconfiguration: null }, "reconfiguration: not known"],
+    [{ clockAheadMs: -9_000 }, "datacenter 1 (dc-1) clock: 9 s behind here"],
+    [{ warnings: ["a permission is missing: grant it"] }, "datacenter 1 (dc-1) Redis: a permission is missing"],
+    [{ stuck: [{ instance: "2.7", sinceMs: 10_000 }] }, "instances: log entry 2.7 has been undecided for over 10 s"],
+  ])
+    assert.deepEqual(problemsOf({ 1: change }), [expected]);
+});
