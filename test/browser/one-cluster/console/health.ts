@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
-import { Secret } from "../../../../server/access/secret.ts";
 import { defaultLimits } from "../../../../protocol/limits.ts";
-import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
-import { set } from "../../../support/virtual-cluster.ts";
+import { Secret } from "../../../../server/access/secret.ts";
+import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
+import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { set } from "../../../support/virtual-cluster.ts";
 import { cluster } from "../cluster.ts";
 
 const HEALTHY = "Healthy All 3 voters are ready; writes survive 1 failure.";
@@ -118,14 +118,17 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
 /** These need other limits or formats than those of the shared cluster, so they run the replicas in this process. */
 describe("the console's diagnostic actions", { skip: noBrowser }, () => {
   const readToken = "a-token-that-only-reads";
-  const tokens = [{ scope: "admin", token: new Secret(adminToken) }, { scope: "read", token: new Secret(readToken) }];
+  const tokens = [
+    { scope: "admin", token: new Secret(adminToken) },
+    { scope: "read", token: new Secret(readToken) },
+  ];
   const NEVER_MS = 3_600_000;
 
   test("the button recovers a stuck instance, and a read token only sees it", async (t) => {
     const limits = { recoverAfterMs: NEVER_MS, ownerTimeoutMs: NEVER_MS };
     const { cluster: served, places } = await servedCluster(t, { tokens }, { limits });
     served.intercept(({ from }) => (from === 1 ? "replyLost" : "deliver"));
-    void served.replica(1).propose([set("<b>stuck</b>", "v")], { timeoutMs: hangTimeoutMs }).catch(() => undefined);
+    void served.propose(1, set("<b>stuck</b>", "v")).catch(() => undefined);
     const reader = await openConsole(t, places[1].apiUrl, "#/diagnostics?tab=instances", { token: readToken });
     const instance = await (await reader.page.waitForSelector("tbody th a")).evaluate((link) => link.textContent);
     await reader.fill("Instance", "nonsense");
@@ -134,14 +137,17 @@ describe("the console's diagnostic actions", { skip: noBrowser }, () => {
     await reader.fill("Instance", instance);
     await reader.press("Look up");
     await reader.sees("set <b>stuck</b>", ".copies");
-    assert.deepEqual((await reader.buttons()).filter((name) => name.startsWith("Recover")), []);
+    assert.deepEqual(
+      (await reader.buttons()).filter((name) => name.startsWith("Recover")),
+      [],
+    );
 
     const admin = await openConsole(t, places[1].apiUrl, `#/diagnostics?instance=${instance}`, { token: adminToken });
     await admin.sees("set <b>stuck</b>", ".copies");
     await admin.checkLooks("instance");
     await admin.press(`Recover ${instance}`);
     await admin.until("the result", `/Instance ${instance} is (committed|executed)/.test(document.body.innerText)`);
-    served.intercept(() => "deliver");
+    served.intercept(null);
     await admin.sees("No instance is stuck");
   });
 
