@@ -6,4 +6,5 @@ import "./one-cluster/client.ts";
 import "./one-cluster/temporal-ui.ts";
 import "./one-cluster/console/frame.ts";
 import "./one-cluster/console/leases.ts";
+import "./one-cluster/console/health.ts";
 import "./one-cluster/console/datacenters.ts";
