@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/bytes.ts";
+import { inJson } from "../input/json-lines.ts";
 import { type Io, io, type Output } from "./io.ts";
 
 export type Row = readonly (string | number)[];
@@ -42,11 +43,6 @@ export function note(text: string): void {
 
 export function json(value: unknown): void {
   line(inJson(value));
-}
-
-/** JSON without control characters. `JSON.stringify` leaves some, which a terminal obeys too. */
-export function inJson(value: unknown): string {
-  return JSON.stringify(value).replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
 /** A table: aligned and with a head on a terminal, and with one tab-separated line for each row in a pipe. */

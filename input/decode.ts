@@ -1,4 +1,5 @@
 /** Decodes text as editors and shells save it: in UTF-8 or UTF-16, with or without a byte-order mark. */
+import { hexOf, utf8Length } from "./bytes.ts";
 import { InputError, placeOf } from "./input-error.ts";
 
 const REPLACEMENT = "\ufffd";
@@ -30,15 +31,14 @@ export function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | 
 }
 
 function firstWrong(bytes: Uint8Array, line: number): string {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  const text = buffer.toString("utf8");
+  const text = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
   let at = -1;
   let start = 0;
   // The text may really contain a replacement character, so the bytes are compared too.
   do {
     const next = text.indexOf(REPLACEMENT, at + 1);
-    start += Buffer.byteLength(text.slice(Math.max(at, 0), next));
+    start += utf8Length(text.slice(Math.max(at, 0), next));
     at = next;
-  } while (buffer.toString("latin1", start, start + 3) === "\xef\xbf\xbd");
+  } while (hexOf(bytes.subarray(start, start + 3)) === "efbfbd");
   return placeOf(text.slice(0, at).replace(/^\ufeff/, ""), at, line);
 }

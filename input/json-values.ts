@@ -1,4 +1,5 @@
 /** Streams the top-level values of a text: JSON lines, pretty-printed JSON, or any concatenation of them. Only one value is buffered. */
+import { utf8Length } from "./bytes.ts";
 import type { JsonValue } from "./entries.ts";
 import { InputError } from "./input-error.ts";
 import { parseJson } from "./json.ts";
@@ -62,7 +63,7 @@ function split({ number, text }: Line, before: Open | null, values: JsonValue[],
     }
     const end = scan(text, at, open);
     const part = text.slice(at, end ?? text.length);
-    open.bytes += number - open.endLine + Buffer.byteLength(part);
+    open.bytes += number - open.endLine + utf8Length(part);
     if (open.bytes > bytesMax) throw tooLarge(open.line, bytesMax);
     // Blank lines are restored, so that a syntax error has its line number.
     open.parts.push("\n".repeat(number - open.endLine), part);

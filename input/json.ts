@@ -1,9 +1,9 @@
 /**
  * Parses JSON that people write. An error names the place and the usual cause. The errors of `JSON.parse` quote the text, or have no place.
  */
-import { createRequire } from "node:module";
 import type { JSONVisitor } from "jsonc-parser";
 import { InputError, placeOf } from "./input-error.ts";
+import { loadJsonc } from "./jsonc.ts";
 
 /** @param line the number of the first line, for messages. @throws InputError */
 export function parseJson(text: string, line = 1): unknown {
@@ -46,9 +46,7 @@ function whyNotJson(text: string, line: number): string {
 
 /** Finds the first syntax error. @param text one that `JSON.parse` refuses */
 function findFault(text: string): Fault {
-  // Loaded on demand, so that valid input does not pay for it at the start of a command.
-  const require = createRequire(import.meta.url);
-  const { visit, printParseErrorCode }: typeof import("jsonc-parser") = require("jsonc-parser");
+  const { visit, printParseErrorCode } = loadJsonc();
   const open: ("}" | "]")[] = [];
   let wanted: keyof typeof MISSING = "value";
   let comma = -1;

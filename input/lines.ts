@@ -1,9 +1,10 @@
 /** Streams text line by line, in the encodings that editors and shells save. */
-import { TextDecoder } from "node:util";
+import { concat, utf8Of } from "./bytes.ts";
 import { corruptUtf16, decodeText, encodingOf } from "./decode.ts";
 import { InputError } from "./input-error.ts";
 
 export type Line = { readonly number: number; readonly text: string };
+type Decoder = InstanceType<typeof TextDecoder>;
 
 export class LineTooLong extends InputError {
   readonly line: number;
@@ -28,7 +29,7 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array>, bytesMax: numb
   let length = 0;
   let next = 1;
   const split = (last: Uint8Array): Line[] => {
-    const bytes = parts.length === 0 ? last : Buffer.concat([...parts, last]);
+    const bytes = parts.length === 0 ? last : concat([...parts, last]);
     const first = next;
     const lines = textOf(bytes, first).split("\n");
     next += lines.length;
@@ -64,14 +65,14 @@ function textOf(bytes: Uint8Array, line: number): string {
 
 async function* inUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let first: Uint8Array = new Uint8Array(0);
-  let decoder: TextDecoder | null = null;
+  let decoder: Decoder | null = null;
   let isUtf8 = false;
   for await (const chunk of chunks) {
     if (isUtf8) yield chunk;
     else if (decoder !== null) yield recoded(decoder, chunk);
     else {
       // Two bytes show the encoding, and a pipe may bring them one by one.
-      first = Buffer.concat([first, chunk]);
+      first = concat([first, chunk]);
       if (first.length < 2) continue;
       const encoding = encodingOf(first);
       isUtf8 = encoding === "utf-8";
@@ -84,9 +85,9 @@ async function* inUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8A
 }
 
 /** @param chunk left out at the end of the text */
-function recoded(decoder: TextDecoder, chunk?: Uint8Array): Uint8Array {
+function recoded(decoder: Decoder, chunk?: Uint8Array): Uint8Array {
   try {
-    return Buffer.from(chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true }));
+    return utf8Of(chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true }));
   } catch {
     throw corruptUtf16();
   }

@@ -7,6 +7,14 @@ import { useFetch } from "./bundle-client.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
+/** @type {import("esbuild").Plugin} */
+const useBundledJsonc = {
+  name: "use bundled jsonc",
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\/jsonc\.ts$/ }, () => ({ path: join(root, "input", "jsonc-browser.ts") }));
+  },
+};
+
 /**
  * Writes the page, `console.js`, `console.css`, and a chunk for each part that is loaded on demand.
  *
@@ -25,7 +33,7 @@ export async function bundleConsole(outdir) {
     format: "esm",
     platform: "browser",
     target: "es2022",
-    plugins: [useFetch],
+    plugins: [useBundledJsonc, useFetch],
     metafile: true,
     logLevel: "error",
   });

@@ -1,17 +1,17 @@
+import { exportLines } from "../../input/json-lines.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
-import { drained, inJson, note, write } from "../output.ts";
+import { drained, note, write } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 import { pagesOf } from "./list.ts";
 
-/** Writes a line for each key. A version is left out, since it cannot be imported. */
 export const exportKeys = withClient<{ readonly base64?: boolean }>(async ({ client, options }, [text]) => {
   const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
   let keys = 0;
   try {
     for await (const { entries } of pagesOf(client, { prefix: text === undefined ? undefined : keyOf(text, options) })) {
-      write(entries.map(({ version, ...entry }) => `${inJson(entry)}\n`).join(""));
+      write(exportLines(entries));
       await drained();
       keys += entries.length;
       progress?.say(`${keys} keys`);

@@ -2,9 +2,10 @@ import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { KeyResponse, Served } from "../../epoxy-client/src/types.ts";
+import { inJson } from "../../input/json-lines.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit } from "../exit.ts";
-import { drained, inBase64, inJson, json, line, note, showShort, table, write } from "../output.ts";
+import { drained, inBase64, json, line, note, showShort, table, write } from "../output.ts";
 
 const pageEntries = 1_000;
 

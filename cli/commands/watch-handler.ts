@@ -3,10 +3,11 @@ import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
+import { inJson } from "../../input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
-import { inBase64, inJson, note, quote } from "../output.ts";
+import { inBase64, note, quote } from "../output.ts";
 
 type Handler = { readonly command: readonly string[]; readonly asJson: boolean; readonly after: string | undefined };
 

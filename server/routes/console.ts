@@ -3,8 +3,10 @@
 import { randomBytes } from "node:crypto";
 import type { FastifyInstance } from "fastify";
 import { instanceName } from "../../protocol/ids.ts";
+import { checkPermission } from "../access/tokens.ts";
 import { hasWorker } from "../console/has-worker.ts";
 import { keyView } from "../console/key-view.ts";
+import { type KeysPage, keysPage } from "../console/keys-page.ts";
 import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
 import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
@@ -19,6 +21,7 @@ import { addConsoleFiles } from "./console-files.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { readTokenBase } from "./leases.ts";
 import { addCandidateCheckRoute } from "./members/candidate-check.ts";
+import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
 
 /** Instances that are undecided for less time are not shown as stuck. */
@@ -32,6 +35,13 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
   const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true as const } };
   app.get("/console/session", readSomeKeys, async ({ permissions }) => sessionView(deps.replica, permissions));
+  app.get("/console/keys", readSomeKeys, async ({ originalUrl, permissions }): Promise<KeysPage> => {
+    const { search = "", cursor = "", ...query } = parseQuery(originalUrl, ["prefix", "search", "cursor"]);
+    const prefix = prefixOf(query.prefix);
+    checkPermission(permissions, "read", prefix);
+    const { next, ...page } = await keysPage(deps, { prefix, search, after: keyOfCursor(cursor) });
+    return { ...page, cursor: cursorOf(next) };
+  });
   app.get(OWN_PATH, read, () => ownView(deps));
   app.get("/console/overview", read, async () => {
     const report = deps.replica.report();

@@ -4,10 +4,11 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { describe, test } from "node:test";
 import type { Command } from "commander";
-import { escapeControls, inJson, quote, showShort, table } from "../../cli/output.ts";
+import { escapeControls, quote, showShort, table } from "../../cli/output.ts";
 import { launcher } from "../../cli/package-root.ts";
 import { buildProgram } from "../../cli/program.ts";
 import { createWaitLine } from "../../cli/wait-line.ts";
+import { inJson } from "../../input/json-lines.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 /** Those that do something, with the words that call them. */

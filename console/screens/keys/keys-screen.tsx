@@ -1,6 +1,127 @@
-import type { JSX } from "preact";
+import "./keys.css";
+import type { ComponentChildren, JSX } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { WireBytes } from "../../../epoxy-client/src/client.ts";
+import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
+import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";
+import { useSession } from "../../core/session.ts";
 import { PageHeader } from "../../ui/layout.tsx";
+import { Notice } from "../../ui/notice.tsx";
+import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
+import { CreateDialog } from "./create-dialog.tsx";
+import { DeleteDialog } from "./delete-dialog.tsx";
+import { ExportDialog } from "./export-dialog.tsx";
+import { Folder } from "./folder.tsx";
+import { ImportDialog } from "./import-dialog.tsx";
+import { Search } from "./search.tsx";
 
-export function KeysScreen(): JSX.Element {
-  return <PageHeader title="Keys" />;
+const DIALOGS = { create: CreateDialog, import: ImportDialog, export: ExportDialog, delete: DeleteDialog };
+
+export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
+  const { may } = useSession();
+  const prefix = usePrefix(route);
+  const place = { prefix, search: textParameter(route, "search"), cursor: textParameter(route, "cursor") };
+  const [dialog, setDialog] = useState<keyof typeof DIALOGS | null>(null);
+  const [result, setResult] = useState<ComponentChildren>(null);
+  /** Each completed action reloads the listing, since a search is not live. */
+  const [actionsDone, setActionsDone] = useState(0);
+  const trail = useRef(new Map<string, string>()).current;
+  // A dialog must not outlive its prefix, as it would after the browser's Back button.
+  const shown = useRef(binaryOf(prefix));
+  useLayoutEffect(() => {
+    if (shown.current === binaryOf(prefix)) return;
+    shown.current = binaryOf(prefix);
+    setDialog(null);
+    setResult(null);
+  }, [binaryOf(prefix)]);
+  if (!may("read", prefix))
+    return (
+      <>
+        <PageHeader title="Keys" />
+        <TokenPrefixes screen="keys" />
+      </>
+    );
+  const button = (name: keyof typeof DIALOGS, label: string, kind?: string) => (
+    <button type="button" class={kind} onClick={() => setDialog(name)}>
+      {label}
+    </button>
+  );
+  const actions = (
+    <>
+      {may("write", prefix) && prefix !== "" && button("delete", "Delete prefix", "danger")}
+      {button("export", "Export")}
+      {may("write", prefix) && button("import", "Import")}
+      {may("write", prefix) && button("create", "Create key", "primary")}
+    </>
+  );
+  const finish = (message: ComponentChildren): void => {
+    setDialog(null);
+    setResult(message);
+    setActionsDone(actionsDone + 1);
+  };
+  const Listing = place.search === "" ? Folder : Search;
+  const Shown = dialog === null ? null : DIALOGS[dialog];
+  return (
+    <>
+      <PageHeader title="Keys" actions={actions} />
+      {result !== null && <Notice tone="good">{result}</Notice>}
+      <div class="card">
+        <div class="card-header">
+          <Breadcrumbs prefix={prefix} />
+          <SearchForm key={binaryOf(prefix)} prefix={prefix} search={place.search} />
+        </div>
+        <Listing key={JSON.stringify([place, actionsDone])} place={place} trail={trail} />
+      </div>
+      {Shown !== null && <Shown key={binaryOf(prefix)} prefix={prefix} onClose={() => setDialog(null)} onDone={finish} />}
+    </>
+  );
+}
+
+function Breadcrumbs({ prefix }: { readonly prefix: WireBytes }): JSX.Element {
+  const { may } = useSession();
+  const parts = binaryOf(prefix).match(/[^/]*\/|[^/]+/g) ?? [];
+  return (
+    <nav class="breadcrumbs" aria-label="Folders">
+      <a href={hrefOf("keys")} aria-current={parts.length === 0 ? "page" : undefined}>
+        All keys
+      </a>
+      {parts.map((part, i) => {
+        const path = fromBinary(parts.slice(0, i + 1).join(""));
+        const label = labelOf(fromBinary(part), 60);
+        return (
+          <span key={binaryOf(path)}>
+            {may("read", path) ? (
+              <a class="bytes" href={hrefOf("keys", { prefix: path })} aria-current={i === parts.length - 1 ? "page" : undefined}>
+                {label}
+              </a>
+            ) : (
+              <span class="bytes muted">{label}</span>
+            )}
+          </span>
+        );
+      })}
+    </nav>
+  );
+}
+
+function SearchForm({ prefix, search }: { readonly prefix: WireBytes; readonly search: string }): JSX.Element {
+  const [text, setText] = useState(search);
+  useLayoutEffect(() => setText(search), [search]);
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    navigate(hrefOf("keys", { prefix, search: text }));
+  };
+  return (
+    <form class="key-search" onSubmit={submit}>
+      <input
+        type="search"
+        aria-label="Part of a key"
+        placeholder="Part of a key"
+        autocapitalize="off"
+        value={text}
+        onInput={({ currentTarget }) => setText(currentTarget.value)}
+      />
+      <button type="submit">Search</button>
+    </form>
+  );
 }

@@ -1,41 +1,14 @@
 /** What all screens of the console share: navigation, URLs, a path prefix, and the sign-in. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer, request } from "node:http";
 import { describe, test } from "node:test";
 import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
+import { startProxy } from "../../../support/console-proxy.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
 const SCREENS = ["Keys", "Changes", "Leases and locks", "Datacenters", "Diagnostics", "Overview"];
-
-/** A reverse proxy that serves the API below /epoxy/, and counts the event streams that are open. */
-async function startProxy(t, target: string) {
-  const seen = { strayPaths: [], streams: 0 };
-  const server = createServer((incoming, outgoing) => {
-    const { method, headers, url = "" } = incoming;
-    if (!url.startsWith("/epoxy/")) {
-      seen.strayPaths.push(url);
-      return void outgoing.writeHead(404).end();
-    }
-    const isStream = Number(url.startsWith("/epoxy/v1/watch"));
-    seen.streams += isStream;
-    const forwarded = request(target + url.slice("/epoxy".length), { method, headers }, (response) => {
-      outgoing.writeHead(response.statusCode, response.headers).flushHeaders();
-      response.pipe(outgoing);
-    });
-    incoming.pipe(forwarded.on("error", () => outgoing.destroy()));
-    outgoing.on("close", () => {
-      seen.streams -= isStream;
-      forwarded.destroy();
-    });
-  }).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${server.address().port}/epoxy`, seen };
-}
 
 describe("the console's frame", { skip: noBrowser }, () => {
   test("below a path prefix every screen has a URL that survives a reload", async (t) => {

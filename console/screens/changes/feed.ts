@@ -1,0 +1,71 @@
+/** The latest events of a watch, bounded in number and in size. */
+import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
+import { labelOf } from "../../core/bytes.ts";
+
+export const ROWS_MAX = 200;
+/** The deleted values that are kept for undelete, in characters as the API sends them. */
+const KEPT_CHARACTERS_MAX = 16 * 1024 * 1024;
+const PREVIEW_CHARACTERS = 120;
+
+export type ChangeRow = {
+  readonly kind: "put" | "delete";
+  readonly key: WireBytes;
+  readonly version: number;
+  /** The beginnings of the values. null: the key is absent. undefined: not known. */
+  readonly value: string | null;
+  readonly previous: string | null | undefined;
+  /** The whole value that a delete removed, if it is known. */
+  readonly deleted: WireBytes | null;
+};
+/** `number` counts the rows from 1. `atMs`: when the tab received the event. */
+export type Row = (ChangeRow | { readonly kind: "gap" }) & { readonly number: number; readonly atMs: number };
+
+export class Feed {
+  /** The oldest first. */
+  readonly #rows: Row[] = [];
+  #characters = 0;
+  #count = 0;
+  #isOpen = false;
+
+  /** All rows so far, including those that were dropped. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The newest first. */
+  rows(): Row[] {
+    return this.#rows.toReversed();
+  }
+
+  add(event: WatchEvent, atMs: number): void {
+    // The first gap only says that the stream is open.
+    const isRedundant = event.event === "gap" && (!this.#isOpen || this.#rows.at(-1)?.kind === "gap");
+    this.#isOpen = true;
+    if (isRedundant) return;
+    const row: Row = { ...(event.event === "gap" ? { kind: "gap" } : changeOf(event)), number: ++this.#count, atMs };
+    this.#rows.push(row);
+    this.#characters += charactersOf(row);
+    while (this.#rows.length > ROWS_MAX || this.#characters > KEPT_CHARACTERS_MAX)
+      this.#characters -= charactersOf(this.#rows.shift() as Row);
+  }
+}
+
+function changeOf({ event: kind, data: { key, version, value, previous } }: Exclude<WatchEvent, { event: "gap" }>): ChangeRow {
+  const deleted = kind === "delete" ? (previous?.value ?? null) : null;
+  return { kind, key, version, value: previewOf(value), previous: previous && previewOf(previous.value), deleted };
+}
+
+function charactersOf(row: Row): number {
+  if (row.kind === "gap" || row.deleted === null) return 0;
+  return (typeof row.deleted === "string" ? row.deleted : row.deleted.base64).length;
+}
+
+function previewOf(value: WireBytes | null): string | null {
+  if (value === null) return null;
+  if (typeof value !== "string") {
+    const base64 = value.base64.slice(0, PREVIEW_CHARACTERS / 2);
+    return labelOf({ base64 }) + (base64 === value.base64 ? "" : "…");
+  }
+  // Copied character by character, because a slice would keep the whole value in memory.
+  return labelOf(value.length <= PREVIEW_CHARACTERS ? value : [...value.slice(0, PREVIEW_CHARACTERS + 1)].join(""), PREVIEW_CHARACTERS);
+}

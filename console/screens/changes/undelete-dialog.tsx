@@ -1,0 +1,43 @@
+import type { JSX } from "preact";
+import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
+import { labelOf } from "../../core/bytes.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { ErrorNotice } from "../../ui/notice.tsx";
+import { Preview } from "./change-table.tsx";
+import type { ChangeRow } from "./feed.ts";
+
+type Props = { readonly row: ChangeRow; onClose(): void; onDone(): void };
+
+export function UndeleteDialog({ row: { key, version, previous, deleted }, onClose, onDone }: Props): JSX.Element {
+  const { client } = useSession();
+  const { isBusy, error, run } = useAction();
+  const withIdempotencyKey = useIdempotencyKey();
+  const restore = async (): Promise<void> => {
+    const newValue = deleted === null ? null : toShortWire(fromWire(deleted));
+    // The version of the tombstone, and not only absence: the key may have been written and deleted again.
+    const command = { kind: "checkAndSet", key, expectVersion: version, newValue } as const;
+    const { results } = await withIdempotencyKey([key, version], (idempotencyKey) => client.propose([command], { idempotencyKey }));
+    if (results[0]?.ok !== true) throw new Error("the key has changed since this delete, so nothing was written: open it to see its state");
+    onDone();
+  };
+  const submit = (
+    <button type="submit" class="primary" disabled={isBusy}>
+      Restore
+    </button>
+  );
+  return (
+    <Dialog title="Undelete a key" onClose={onClose} onSubmit={() => run(restore)} actions={submit}>
+      <p>
+        Writes the deleted value to <span class="bytes">{labelOf(key)}</span>, if the key is still absent at version {version}.
+      </p>
+      <pre>
+        <Preview text={previous} />
+      </pre>
+      <p class="muted">A lease is not restored. If the key had one, as a lock does, it will no longer expire.</p>
+      <ErrorNotice error={error} />
+    </Dialog>
+  );
+}

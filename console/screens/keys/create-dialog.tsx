@@ -1,0 +1,54 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
+import { labelOf } from "../../core/bytes.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { KeyLink } from "../../ui/layout.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import type { PrefixDialogProps } from "./prefix-dialog.ts";
+
+export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
+  const { client } = useSession();
+  // A text field cannot hold every prefix.
+  const [key, setKey] = useState(labelOf(prefix) === prefix ? prefix : "");
+  const [value, setValue] = useState("");
+  const [sentKey, setSentKey] = useState("");
+  const { isBusy, error, run } = useAction();
+  const withIdempotencyKey = useIdempotencyKey();
+  const create = async (): Promise<void> => {
+    setSentKey(key);
+    await withIdempotencyKey([key, value], (idempotencyKey) => client.put(key, value, { ifAbsent: true, idempotencyKey }));
+    onDone(
+      <>
+        Created <KeyLink name={key} />.
+      </>,
+    );
+  };
+  const submit = (
+    <button type="submit" class="primary" disabled={isBusy}>
+      Create
+    </button>
+  );
+  return (
+    <Dialog title="Create a key" onClose={onClose} onSubmit={() => run(create)} actions={submit}>
+      <label class="field">
+        Key
+        <input class="bytes" required autocomplete="off" autocapitalize="off" value={key} onInput={(e) => setKey(e.currentTarget.value)} />
+      </label>
+      <label class="field">
+        Value
+        <textarea class="bytes" rows={8} spellcheck={false} value={value} onInput={(e) => setValue(e.currentTarget.value)} />
+      </label>
+      {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
+        <Notice tone="bad">
+          <KeyLink name={sentKey} /> exists already, and was not changed. Open it to edit its value, or choose another name.
+        </Notice>
+      ) : (
+        <ErrorNotice error={error} />
+      )}
+    </Dialog>
+  );
+}

@@ -1,0 +1,71 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { labelOf } from "../../core/bytes.ts";
+import { formatCount, plural } from "../../core/format.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { useLoad } from "../../core/use-load.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+
+type CountPage = { readonly count: number; readonly cursor: string | null };
+
+export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
+  const session = useSession();
+  const closed = useCloseSignal();
+  const [counted, setCounted] = useState(0);
+  const [deleted, setDeleted] = useState(0);
+  const [typed, setTyped] = useState("");
+  const { isBusy, error, run } = useAction();
+  // Not `client.count`, which reports no progress.
+  const count = useLoad(async (signal) => {
+    let total = 0;
+    for (let cursor: string | null = ""; cursor !== null; ) {
+      const page: CountPage = await session.get("/v1/kv", { prefix, cursor, countOnly: "true" }, signal);
+      total += page.count;
+      cursor = page.cursor;
+      setCounted(total);
+    }
+    return total;
+  }, []);
+  const name = labelOf(prefix);
+  const isConfirmed = typed === name && (count.data ?? 0) > 0;
+  const remove = async (): Promise<void> => {
+    setDeleted(0);
+    onDone(`Deleted ${plural(await session.client.deletePrefix(prefix, { signal: closed, progress: setDeleted }), "key")}.`);
+  };
+  const submit = (
+    <button type="submit" class="danger" disabled={!isConfirmed || isBusy}>
+      Delete
+    </button>
+  );
+  const stop = (): void => onDone(`Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`);
+  return (
+    <Dialog
+      title="Delete a prefix"
+      closeLabel={isBusy ? "Stop" : "Cancel"}
+      onClose={isBusy ? stop : onClose}
+      onSubmit={() => isConfirmed && run(remove)}
+      actions={submit}
+    >
+      {count.error === null && (
+        <Notice tone={count.data ? "warning" : "neutral"}>
+          {count.data === undefined ? `Counting… ${plural(counted, "key")} so far` : <strong>{plural(count.data, "key")}</strong>} with the
+          prefix <span class="bytes">{name}</span>
+        </Notice>
+      )}
+      <ErrorNotice error={count.error} />
+      <p>
+        All of them are deleted in every datacenter, including those in subfolders. The deletion is not atomic. Export them first to keep a
+        copy.
+      </p>
+      <label class="field">
+        Type the prefix to confirm
+        <input class="bytes" autocomplete="off" autocapitalize="off" value={typed} onInput={(e) => setTyped(e.currentTarget.value)} />
+      </label>
+      {isBusy && <p role="status">Deleting… {`${formatCount(deleted)} of ${formatCount(counted)}`}</p>}
+      <ErrorNotice error={error} />
+    </Dialog>
+  );
+}

@@ -1,0 +1,67 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { ListResponse } from "../../../epoxy-client/src/client.ts";
+import { exportLines } from "../../../input/json-lines.ts";
+import { fixedLimits } from "../../../protocol/limits.ts";
+import { labelOf } from "../../core/bytes.ts";
+import { formatBytes, plural } from "../../core/format.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { ErrorNotice } from "../../ui/notice.tsx";
+import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+
+/** The browser holds the whole file until it is saved. */
+const EXPORT_BYTES_MAX = 256 * 1024 * 1024;
+/** The download must have begun before its URL is revoked, and no event says when it has. */
+const REVOKE_AFTER_MS = 60_000;
+
+export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
+  const { client } = useSession();
+  const signal = useCloseSignal();
+  const [progress, setProgress] = useState("");
+  const { isBusy, error, run } = useAction();
+  const download = async (): Promise<void> => {
+    const parts: Blob[] = [];
+    let [keys, bytes] = [0, 0];
+    for (let cursor: string | null | undefined; cursor !== null; ) {
+      const page: ListResponse = await client.list({ prefix, cursor, limit: fixedLimits.listEntriesMax, signal });
+      const part = new Blob([exportLines(page.entries)]);
+      parts.push(part);
+      keys += page.entries.length;
+      bytes += part.size;
+      cursor = page.cursor;
+      if (bytes > EXPORT_BYTES_MAX)
+        throw new Error(`the export is larger than ${formatBytes(EXPORT_BYTES_MAX)}, so nothing was saved: use epoxy export`);
+      setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
+    }
+    const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
+    save(new Blob(parts, { type: "application/jsonl" }), name);
+    onDone(`Exported ${plural(keys, "key")} to ${name}.`);
+  };
+  const submit = (
+    <button type="submit" class="primary" disabled={isBusy}>
+      Download
+    </button>
+  );
+  return (
+    <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} actions={submit}>
+      <p>
+        Saves all keys{prefix !== "" && " with the prefix "}
+        <span class="bytes">{labelOf(prefix)}</span> as JSON lines, as this datacenter has them. It is not a snapshot: keys that are written
+        meanwhile may be missing.
+      </p>
+      <p class="muted">
+        The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, use <code>epoxy export</code>, which writes the same format.
+      </p>
+      {isBusy && <p role="status">Exporting… {progress}</p>}
+      <ErrorNotice error={error} />
+    </Dialog>
+  );
+}
+
+function save(file: Blob, name: string): void {
+  const href = URL.createObjectURL(file);
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), REVOKE_AFTER_MS);
+}

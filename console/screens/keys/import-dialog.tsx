@@ -1,0 +1,127 @@
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { entryFormats } from "../../../input/entry-formats.ts";
+import { binaryOf, labelOf } from "../../core/bytes.ts";
+import { formatBytes, formatCount, plural } from "../../core/format.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { useLoad } from "../../core/use-load.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import { ALLOW_INCOMPLETE, batchesOf, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
+import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+
+/** `choice` counts the files that were chosen, since two of them may have the same name. */
+type Fields = ImportOptions & { readonly file: File | undefined; readonly choice: number; readonly overwrites: boolean };
+
+const PREVIEW_KEYS = 5;
+
+export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Element {
+  const { client, may } = useSession();
+  const closed = useCloseSignal();
+  const [fields, setFields] = useState<Fields>({
+    file: undefined,
+    choice: 0,
+    format: undefined,
+    allowIncomplete: false,
+    overwrites: false,
+  });
+  const { file, choice, format, allowIncomplete, overwrites } = fields;
+  const [done, setDone] = useState(0);
+  const { isBusy, error, run } = useAction();
+  const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
+    if (file === undefined) return undefined;
+    const { readImport } = await import("./read-import.ts");
+    return readImport(file, { format, allowIncomplete, signal, mayWrite: (key) => may("write", key) });
+  };
+  const plan = useLoad(read, [choice, format, allowIncomplete]);
+  const entries = plan.data?.entries ?? [];
+  const write = async (): Promise<void> => {
+    let [written, kept] = [0, 0];
+    setDone(0);
+    for (const batch of batchesOf(entries, !overwrites)) {
+      const { results } = await client.propose(batch, { signal: closed });
+      const applied = results.filter(({ ok }) => ok).length;
+      written += applied;
+      kept += results.length - applied;
+      setDone(written + kept);
+    }
+    onDone(`Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`);
+  };
+  const progress = `${formatCount(done)} of ${plural(entries.length, "key")}`;
+  const submit = (
+    <button type="submit" class="primary" disabled={entries.length === 0 || isBusy}>
+      {entries.length === 0 ? "Import" : `Import ${plural(entries.length, "key")}`}
+    </button>
+  );
+  return (
+    <Dialog
+      title="Import keys"
+      closeLabel={isBusy ? "Stop" : "Cancel"}
+      onClose={isBusy ? () => onDone(`Stopped after ${progress}. A request in flight may still write more.`) : onClose}
+      onSubmit={() => entries.length > 0 && run(write)}
+      actions={submit}
+    >
+      <p class="muted">
+        An export of Epoxy, Consul or etcd, plain or gzipped, with up to {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use{" "}
+        <code>epoxy import</code>. Keys get the names that they have in the file.
+      </p>
+      <ImportFields fields={fields} isDisabled={isBusy} onChange={(change) => setFields((last) => ({ ...last, ...change }))} />
+      {file !== undefined && plan.data === undefined && plan.error === null && <p role="status">Checking the file…</p>}
+      <ErrorNotice error={plan.error} />
+      {plan.data !== undefined && <Preview plan={plan.data} />}
+      {isBusy && <p role="status">Importing… {progress}</p>}
+      <ErrorNotice error={error} />
+      {error !== null && done > 0 && <p>The import ended after {progress}. It can be run again.</p>}
+    </Dialog>
+  );
+}
+
+type FieldsProps = { readonly fields: Fields; readonly isDisabled: boolean; onChange(change: Partial<Fields>): void };
+
+function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Element {
+  return (
+    <fieldset class="stack import-fields" disabled={isDisabled}>
+      <label class="field">
+        File
+        <input type="file" onChange={(e) => onChange({ file: e.currentTarget.files?.[0], choice: fields.choice + 1 })} />
+      </label>
+      <label class="field">
+        Format
+        <select onChange={(e) => onChange({ format: entryFormats.find((format) => format === e.currentTarget.value) })}>
+          <option value="">Recognize by its fields</option>
+          {entryFormats.map((format) => (
+            <option key={format}>{format}</option>
+          ))}
+        </select>
+      </label>
+      <label>
+        <input type="checkbox" onChange={(e) => onChange({ overwrites: e.currentTarget.checked })} /> Overwrite keys that exist
+      </label>
+      <label>
+        <input type="checkbox" onChange={(e) => onChange({ allowIncomplete: e.currentTarget.checked })} /> {ALLOW_INCOMPLETE}
+      </label>
+    </fieldset>
+  );
+}
+
+function Preview({ plan: { entries, warnings } }: { readonly plan: ImportPlan }): JSX.Element {
+  return (
+    <>
+      <Notice tone="neutral">
+        <strong>The file has {entries.length === 0 ? "no keys" : plural(entries.length, "key")} to import.</strong>
+        {entries.slice(0, PREVIEW_KEYS).map(({ key }) => (
+          <p key={binaryOf(key)} class="bytes">
+            {labelOf(key, 100)}
+          </p>
+        ))}
+        {entries.length > PREVIEW_KEYS && <p>and {formatCount(entries.length - PREVIEW_KEYS)} more</p>}
+      </Notice>
+      {warnings.map((warning) => (
+        <Notice key={warning} tone="warning">
+          {warning}
+        </Notice>
+      ))}
+    </>
+  );
+}

@@ -1,0 +1,107 @@
+/** The console's Changes screen. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { Secret } from "../../../../server/access/secret.ts";
+import { eventually, hangTimeoutMs } from "../../../support/api.ts";
+import { noBrowser } from "../../../support/browser.ts";
+import { clientAt, numbered, putAll } from "../../../support/console-client.ts";
+import { openConsole } from "../../../support/console-page.ts";
+import { startProxy } from "../../../support/console-proxy.ts";
+import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { cluster } from "../cluster.ts";
+
+describe("the console's changes", { skip: noBrowser }, () => {
+  test("the feed shows previous values and gaps, pauses, and undeletes a key that has not changed since", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    const large = `<b>bold</b>\0${"x".repeat(1_000_000)}`;
+    await client.put("feed/large", large);
+    const { url, faults, cutStreams } = await startProxy(t, cluster.api(1).url);
+    const shown = await openConsole(t, url, "#/changes");
+    await shown.fill("Prefix", "feed/");
+    await shown.press("Follow");
+    await shown.until("the prefix in the URL", 'location.hash === "#/changes?prefix=feed/"');
+    await shown.page.reload();
+    await shown.sees("Live", "main .card");
+    await client.put("feeder", "outside");
+    await client.put("feed/theme", "light");
+    await client.put("feed/theme", "dark");
+    await client.delete("feed/theme");
+    await client.delete("feed/large");
+    await shown.sees("<b>bold</b>\\x00xxx");
+    await shown.sees("4 events");
+    await shown.press("Undelete feed/large");
+    await shown.checkLooks("changes-undelete");
+    await shown.press("Restore");
+    await shown.sees("Restored feed/large");
+    assert.ok((await client.get("feed/large")).value === large);
+    await shown.sees("5 events");
+
+    await shown.press("Pause");
+    await shown.sees("Paused");
+    await client.put("feed/theme", "blue");
+    await client.delete("feed/theme");
+    await shown.sees("2 more since the pause");
+    await shown.seesNo("blue");
+    await shown.press("Undelete feed/theme");
+    await shown.press("Restore");
+    await shown.sees("The key has changed since this delete");
+    assert.equal(await client.get("feed/theme"), null);
+    await shown.press("Cancel");
+    await shown.press("Resume");
+    await shown.sees("blue");
+
+    // As after a failover behind a load balancer, the server does not know the stream's position.
+    faults.handle = (_, path) => ({ url: path.replace(/after=[^&]+/, "after=0:0-0") });
+    cutStreams();
+    await shown.sees("Changes may be missing here");
+    await shown.checkLooks("changes");
+    await putAll(client, numbered("feed/many/", 300));
+    await shown.sees("feed/many/299");
+    await shown.sees("The latest 200 of");
+    assert.equal(await shown.page.$$eval(".change-table tbody tr", (rows) => rows.length), 200);
+  });
+
+  test("moving between keys, changes and a key leaves exactly one event stream open", async (t) => {
+    await clientAt(t, cluster.api(1).url).put("streams/one", "v");
+    const { url, seen } = await startProxy(t, cluster.api(1).url);
+    const shown = await openConsole(t, url, "#/keys?prefix=streams/");
+    const onlyStream = (pattern: RegExp) =>
+      eventually(`only the stream ${pattern}`, hangTimeoutMs, () => {
+        return seen.streams === 1 && pattern.test(seen.requests.findLast((request) => request.includes("/v1/watch")) ?? "");
+      });
+    for (let round = 0; round < 2; round++) {
+      await onlyStream(/prefix=streams%2F&after/);
+      await shown.press("Follow changes", "link");
+      await onlyStream(/prefix=streams%2F&previous/);
+      await shown.page.goBack();
+      await shown.press("one", "link");
+      await onlyStream(/key=streams%2Fone/);
+      await shown.page.goBack();
+    }
+  });
+
+  for (const [name, newestFormat, scope, previous] of [
+    ["a read token cannot undelete", undefined, "read", "old value"],
+    ["a cluster without previous values has a feed too", 2, "write", "not known"],
+  ] as const)
+    test(name, async (t) => {
+      const token = "a-token-for-one-prefix";
+      const tokens = [
+        { scope, prefix: "app/", token: new Secret(token) },
+        { scope: "admin" as const, token: new Secret(adminToken) },
+      ];
+      const { places } = await servedCluster(t, { tokens }, { newestFormat });
+      const client = clientAt(t, places[0].apiUrl, adminToken);
+      const shown = await openConsole(t, places[0].apiUrl, "#/changes?only=deletes", { token });
+      await shown.sees("Live", "main .card");
+      await client.put("app/key", "old value");
+      await client.delete("app/key");
+      await shown.sees(previous, ".change-table");
+      await shown.sees("1 event");
+      assert.deepEqual(
+        (await shown.buttons()).filter((button) => button.startsWith("Undelete")),
+        [],
+      );
+      await (newestFormat === 2 ? shown.sees : shown.seesNo)("epoxy members upgrade");
+    });
+});
