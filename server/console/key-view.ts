@@ -9,7 +9,8 @@ import type { Command, InstanceId, InstanceRecord, Key, LeaseId } from "../../pr
 import { earlierFirst } from "../../protocol/value.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { type JsonBytes, keyToJson, valueToJson } from "../http/json.ts";
+import { type JsonBytes, keyToJson } from "../http/json.ts";
+import { previewOf, type ValuePreview } from "./value-preview.ts";
 
 export type KeyView = {
   readonly key: JsonBytes;
@@ -25,7 +26,7 @@ export type KeyView = {
   /** The newest ones that are still in this log, each after those that it depends on. */
   readonly instances: readonly InstanceNode[];
 };
-type InstanceNode = {
+export type InstanceNode = {
   readonly instance: string;
   readonly status: string;
   readonly path: string | null;
@@ -37,9 +38,8 @@ type Deps = Pick<AppDeps, "replica" | "store" | "limits">;
 
 const VERSIONS_MAX = 10;
 const INSTANCES_MAX = 12;
-/** Bounds the search, as does `limits.pageBytesMax`: each open page polls once a second, on the store connection that votes use. */
+/** Bounds the search, as does `limits.pageBytesMax`: each open page polls it, on the store connection that votes use. */
 const CHANGES_MAX = 4_000;
-const PREVIEW_BYTES = 512;
 
 export async function keyView(deps: Deps, key: Key): Promise<KeyView> {
   const state = await deps.replica.read(key, "local", fixedLimits.timeoutDefaultMs);
@@ -49,9 +49,7 @@ export async function keyView(deps: Deps, key: Key): Promise<KeyView> {
   const indexed = (index?.entries ?? []).map(({ id }) => id).sort((a, b) => slotOf(b) - slotOf(a));
   return {
     key: keyToJson(key),
-    value: preview(state.value),
-    valueBytes: state.value?.length ?? null,
-    version: state.version,
+    ...previewOf(state),
     lease: state.lease,
     versions: versions.map((each) => ({ ...each, instance: instanceName(each.instance) })),
     changesSearched: searched,
@@ -75,19 +73,7 @@ async function firstInstances({ store, limits }: Deps, ids: readonly InstanceId[
   return records;
 }
 
-/** The beginning of a value. It does not end inside a character of UTF-8. */
-function preview(value: Uint8Array | null): JsonBytes | null {
-  let end = PREVIEW_BYTES;
-  while (end > PREVIEW_BYTES - 3 && ((value?.[end] ?? 0) & 0xc0) === 0x80) end--;
-  return valueToJson(value === null ? null : value.subarray(0, end));
-}
-
-type Version = {
-  readonly version: number;
-  readonly value: JsonBytes | null;
-  readonly valueBytes: number | null;
-  readonly instance: InstanceId;
-};
+type Version = ValuePreview & { readonly instance: InstanceId };
 
 /** Searches the changes backwards. Their positions are `0-N`, and N grows by one for each change. */
 async function lastVersions({ store, limits }: Deps, key: Key): Promise<{ versions: Version[]; searched: number }> {
@@ -102,8 +88,7 @@ async function lastVersions({ store, limits }: Deps, key: Key): Promise<{ versio
     for (const { change } of [...page.changes].reverse()) {
       for (const write of [...change.writes].reverse()) {
         if (write.kind !== "value" || write.id !== key || write.record === null) continue;
-        const { version, value } = write.record;
-        versions.push({ version, value: preview(value), valueBytes: value?.length ?? null, instance: change.instance });
+        versions.push({ ...previewOf(write.record), instance: change.instance });
       }
     }
     const sizes = page.changes.map(({ change }) => changeBytes(change));

@@ -6,7 +6,7 @@ import { Agent, type Dispatcher } from "undici";
 import type { FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
 import { type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Member } from "../../protocol/types.ts";
+import type { Key, Member } from "../../protocol/types.ts";
 import type { Live } from "../access/live.ts";
 import { signPeerRequest } from "../access/peer-signatures.ts";
 import type { Secret } from "../access/secret.ts";
@@ -22,6 +22,8 @@ export const OWN_PATH = "/console/own";
 export const INSTANCES_PATH = "/v1/instances/";
 /** Only on the peer port: `{"leaseProblem"}` says why the datacenter cannot store leases, or is null. */
 export const PERMISSIONS_PATH = "/permissions";
+/** Only on the peer port: the `KeyCopy` of the key that follows in base64url. */
+export const KEY_PATH = "/key/";
 /** Only on the peer port, and also between datacenters that are in no cluster: the `Candidate`, and a step of `epoxy init`. */
 export const CANDIDATE_PATH = "/v1/cluster/candidate";
 export const INIT_PATH = "/v1/cluster/init";
@@ -99,6 +101,8 @@ export type Others = {
   viewNow(place: Place): Promise<OwnView>;
   /** @throws PeerRefused with the code notFound if the instance is not in its log */
   instanceAt(place: Place, name: string): Promise<object>;
+  /** @throws PeerRefused with the code `UNKNOWN_PATH` if it runs a build without this query */
+  keyAt(place: Place, key: Key): Promise<object>;
   /** Why its store cannot hold leases; null if it can. @throws PeerRefused if it runs a build that does not say */
   leaseProblemAt(place: Place): Promise<string | null>;
   candidateAt(peerUrl: string): Promise<Candidate>;
@@ -127,7 +131,7 @@ const INIT_TIMEOUT_MS = 20_000;
 /** Large, because an instance includes the values that it writes. */
 const RESPONSE_BYTES_MAX = fixedLimits.peerMessageBytesMax;
 /** The error code for a server, or a proxy in front of it, that does not know the path. */
-const UNKNOWN_PATH = "unknownPath";
+export const UNKNOWN_PATH = "unknownPath";
 
 export function createOthers(deps: Deps): Others {
   const agent = new Agent({
@@ -156,6 +160,8 @@ export function createOthers(deps: Deps): Others {
       return shared();
     },
     instanceAt: (place, name) => query(place, `${INSTANCES_PATH}${name}`),
+    // Without `apiUrl`, because no public API serves this path.
+    keyAt: ({ id, peerUrl }, key) => query({ id, peerUrl }, `${KEY_PATH}${Buffer.from(key, "latin1").toString("base64url")}`),
     async leaseProblemAt(place) {
       const { leaseProblem } = (await query(place, PERMISSIONS_PATH)) as { readonly leaseProblem?: unknown };
       return typeof leaseProblem === "string" ? leaseProblem : null;

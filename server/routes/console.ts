@@ -5,7 +5,6 @@ import type { FastifyInstance } from "fastify";
 import { instanceName } from "../../protocol/ids.ts";
 import { checkPermission } from "../access/tokens.ts";
 import { hasWorker } from "../console/has-worker.ts";
-import { keyView } from "../console/key-view.ts";
 import { type KeysPage, keysPage } from "../console/keys-page.ts";
 import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
@@ -14,10 +13,11 @@ import { cacheUnlessChanging } from "../console/recent-reconfiguration.ts";
 import { sessionView } from "../console/session-view.ts";
 import type { SubmittedChanges } from "../console/submitted-changes.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
-import { checkKey, leaseFromJson, parseQuery } from "../http/json.ts";
+import { leaseFromJson, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { clusterView } from "./cluster.ts";
 import { addConsoleFiles } from "./console-files.ts";
+import { addConsoleKeyRoutes } from "./console-key.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { readTokenBase } from "./leases.ts";
 import { addCandidateCheckRoute } from "./members/candidate-check.ts";
@@ -62,9 +62,7 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   });
   app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
   addCandidateCheckRoute(app, deps, others);
-  app.get("/console/key", read, async (request) => {
-    return keyView(deps, checkKey(parseQuery(request.originalUrl, ["key"]).key ?? "", "query.key"));
-  });
+  addConsoleKeyRoutes(app, deps, others);
 }
 
 /** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */

@@ -1,6 +1,8 @@
 import { EpoxyError } from "../../protocol/errors.ts";
-import { CANDIDATE_PATH, createOthers, INIT_PATH, INSTANCES_PATH, OWN_PATH, PERMISSIONS_PATH } from "../console/others.ts";
+import { keyHere } from "../console/key-copies.ts";
+import { CANDIDATE_PATH, createOthers, INIT_PATH, INSTANCES_PATH, KEY_PATH, OWN_PATH, PERMISSIONS_PATH } from "../console/others.ts";
 import type { AppDeps } from "../http/app-deps.ts";
+import { checkKey } from "../http/json.ts";
 import type { PeerQuery } from "../peers/queries.ts";
 import { createOverviewPart, ownView } from "./console.ts";
 import { instanceHere } from "./instances.ts";
@@ -21,6 +23,8 @@ export function createQueryHandler(deps: AppDeps) {
     if (path === OWN_PATH) return forOverview === true ? overviewPart.own(false) : ownView(deps, () => overviewPart.reconfiguration(true));
     if (path === PERMISSIONS_PATH) return { leaseProblem: deps.replica.report().leaseProblem ?? null };
     if (path.startsWith(INSTANCES_PATH)) return instanceHere(deps, path.slice(INSTANCES_PATH.length));
+    if (path.startsWith(KEY_PATH))
+      return keyHere(deps, checkKey(Buffer.from(path.slice(KEY_PATH.length), "base64url").toString("latin1"), "the key"));
     throw new EpoxyError("notFound", "this build serves no query for this path", { path });
   };
 }

@@ -100,7 +100,7 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["GET /console/overview"],
     ["GET /console/leases"],
     ["GET /console/token-base"],
-    ["GET /console/key?key=a/1"],
+    ["GET /console/key?key=b/1"],
     ["GET /console/instances/1.1"],
     ["DELETE /v1/kv?prefix=a"],
     ["DELETE /v1/kv?prefix=shared/%C3%A9"],

@@ -46,7 +46,11 @@ export async function servedCluster(
     const { store } = cluster.process(datacenter);
     const deps = fakeDeps({ limits, formats, tokens, peerSecrets: [peerSecret], store, ...change, replica });
     const app = withSchemaCache(buildApp(deps, apiTls));
-    t.after(() => app.close());
+    t.after(() => {
+      // A browser tab may still be open, and `close` would wait for its connections.
+      app.server.on("connection", (socket) => socket.destroy()).closeAllConnections();
+      return app.close();
+    });
     const apiUrl = await app.listen({ host: "127.0.0.1", port: 0 });
     places.push({ apiUrl, peerUrl: await listenForPeers(t, deps) });
   }

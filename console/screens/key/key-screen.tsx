@@ -1,6 +1,148 @@
+/** One key: its value, history, copies and dependencies. */
+import "./key.css";
 import type { JSX } from "preact";
-import { PageHeader } from "../../ui/layout.tsx";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
+import { formatBytes } from "../../core/format.ts";
+import { hrefOf, type Route, textParameter } from "../../core/router.ts";
+import { useSession } from "../../core/session.ts";
+import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
+import { Badge, ErrorNotice } from "../../ui/notice.tsx";
+import { CurlDialog } from "./curl-dialog.tsx";
+import { DatacentersTab } from "./datacenters-tab.tsx";
+import { EditCard } from "./edit-card.tsx";
+import { GraphTab } from "./graph-tab.tsx";
+import { HistoryTab } from "./history-tab.tsx";
+import { draftOf, useDraft } from "./use-draft.ts";
+import { type KeyState, type LiveKey, useKey } from "./use-key.ts";
+import { AbsentCard, ValueCard } from "./value-tab.tsx";
+import { WriteDialog } from "./write-dialog.tsx";
 
-export function KeyScreen(): JSX.Element {
-  return <PageHeader title="Key" />;
+const TABS = { "": "Value", history: "History", datacenters: "Datacenters", dependencies: "Dependencies" };
+const TITLE_CHARACTERS_MAX = 300;
+
+export function KeyScreen({ route }: { readonly route: Route }): JSX.Element {
+  const { may } = useSession();
+  const name = route.parameters["key"] ?? "";
+  if (name === "") return <PageHeader title="Key">This URL names no key. Enter one under “Go to key”.</PageHeader>;
+  if (!may("read", name)) return <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)}>Your token may not read this key.</PageHeader>;
+  return <OneKey key={binaryOf(name)} name={name} route={route} />;
+}
+
+function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Route }): JSX.Element {
+  const mayWrite = useSession().may("write", name);
+  const live = useKey(name);
+  const [draft, setDraft] = useDraft(name);
+  const [dialog, setDialog] = useState<"curl" | "delete" | null>(null);
+  const { state } = live;
+  const tab = Object.keys(TABS).find((each) => each === textParameter(route, "tab")) ?? "";
+  const tabs = Object.entries(TABS).map(([id, label]) => ({ label, href: hrefOf("key", { key: name, tab: id }), isCurrent: id === tab }));
+  const close = (): void => setDialog(null);
+  const edit = (): void => setDraft(draftOf(state as KeyState));
+  const editButton = useRef<HTMLButtonElement>(null);
+  const wasEditing = useRef(false);
+  useLayoutEffect(() => {
+    // The element that had the focus was removed with the editor.
+    if (wasEditing.current && draft === null) editButton.current?.focus();
+    wasEditing.current = draft !== null;
+  }, [draft]);
+  const mayChange = mayWrite && state?.value != null && draft === null;
+  const actions = state !== undefined && (
+    <>
+      {mayChange && tab === "" && (
+        <button ref={editButton} type="button" class="primary" onClick={edit}>
+          Edit
+        </button>
+      )}
+      <button type="button" onClick={() => setDialog("curl")}>
+        Copy as curl
+      </button>
+      {mayChange && (
+        <button type="button" class="danger" onClick={() => setDialog("delete")}>
+          Delete
+        </button>
+      )}
+    </>
+  );
+  return (
+    <>
+      <Breadcrumbs name={name} />
+      <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
+      <ErrorNotice error={live.error ?? live.watch.error} />
+      {state === undefined && live.error === null && <Empty>Loading…</Empty>}
+      {state !== undefined && (
+        <>
+          <Facts live={live} state={state} hasDraft={draft?.isEdited === true} />
+          <Tabs label="Views of the key" tabs={tabs} />
+          {tab === "" && draft !== null && <EditCard live={live} draft={draft} onChange={setDraft} />}
+          {tab === "" && state.value !== null && draft?.base.version !== state.version && (
+            <ValueCard
+              name={name}
+              title={draft === null ? "Value" : "Current value"}
+              value={state.value}
+              wantedFormat={textParameter(route, "format")}
+            />
+          )}
+          {tab === "" && state.value === null && draft === null && (
+            <AbsentCard name={name} version={state.version} onCreate={mayWrite ? edit : null} />
+          )}
+          {tab === "history" && <HistoryTab live={live} state={state} />}
+          {tab === "datacenters" && <DatacentersTab name={name} />}
+          {tab === "dependencies" && <GraphTab name={name} />}
+          {dialog === "curl" && <CurlDialog live={live} state={state} onClose={close} />}
+          {dialog === "delete" && <WriteDialog live={live} base={state} value={null} verb="Delete" onClose={close} onWritten={close} />}
+        </>
+      )}
+    </>
+  );
+}
+
+function Breadcrumbs({ name }: { readonly name: WireBytes }): JSX.Element {
+  const { may } = useSession();
+  const binary = binaryOf(name);
+  const folders = [...binary.matchAll(/[^/]*\//g)].map(({ 0: folder, index }) => ({
+    label: labelOf(fromBinary(folder), 40),
+    prefix: fromBinary(binary.slice(0, index + folder.length)),
+  }));
+  return (
+    <nav class="key-breadcrumbs" aria-label="Folders">
+      <a href={hrefOf("keys")}>All keys</a>
+      {folders.map(({ label, prefix }) => (
+        <span key={binaryOf(prefix)} class="bytes">
+          {may("read", prefix) ? <a href={hrefOf("keys", { prefix })}>{label}</a> : label}
+        </span>
+      ))}
+    </nav>
+  );
+}
+
+function Facts({ live, state, hasDraft }: { readonly live: LiveKey; readonly state: KeyState; readonly hasDraft: boolean }): JSX.Element {
+  const { may } = useSession();
+  const { value, version, lease } = state;
+  const size = useMemo(() => (value === null ? "–" : formatBytes(fromWire(value).length)), [value]);
+  const leaseText = <span class="bytes">{lease}</span>;
+  return (
+    <dl class="facts">
+      <div>
+        <dt>Version</dt>
+        <dd>{version === 0 ? "–" : version}</dd>
+      </div>
+      <div>
+        <dt>Size</dt>
+        <dd>{size}</dd>
+      </div>
+      <div>
+        <dt>Lease</dt>
+        <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
+      </div>
+      <div>
+        <dt>Status</dt>
+        <dd>
+          {live.watch.isLive ? <Badge tone="good">Live</Badge> : <Badge tone="neutral">Connecting</Badge>}{" "}
+          {hasDraft && <Badge tone="warning">Unsaved draft</Badge>}
+        </dd>
+      </div>
+    </dl>
+  );
 }

@@ -1,0 +1,99 @@
+/** The state of one key in the serving datacenter, kept current by a watch, and conditional writes to it. */
+import { useEffect, useRef, useState } from "preact/hooks";
+import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
+import { type Session, useSession } from "../../core/session.ts";
+import { useLoad } from "../../core/use-load.ts";
+import { useWatch, type WatchState } from "../../core/use-watch.ts";
+
+export type KeyState = { readonly value: WireBytes | null; readonly version: number; readonly lease?: string | undefined };
+export type LiveKey = {
+  readonly key: WireBytes;
+  readonly state: KeyState | undefined;
+  readonly error: unknown;
+  readonly watch: WatchState;
+  /**
+   * Writes the value, or deletes the key for null, if the key is still as in `base`. The key keeps its lease.
+   *
+   * @returns null, or the key's state if there is a conflict
+   * @throws RequestError. After `OutcomeUnknown`, a call with the same arguments uses the same idempotency key
+   */
+  write(base: KeyState, value: WireBytes | null): Promise<KeyState | null>;
+};
+type Attempt = { readonly base: KeyState; readonly value: WireBytes | null; readonly idempotencyKey: string };
+
+/** A key may change thousands of times a second. */
+const RENDER_EVERY_MS = 200;
+
+/** The component must be mounted again for another key. */
+export function useKey(key: WireBytes): LiveKey {
+  const { client } = useSession();
+  const [state, setState] = useState<KeyState>();
+  const newest = useRef<KeyState | undefined>(undefined);
+  const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
+  const unsettled = useRef<Attempt | null>(null);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const render = (): void => {
+    clearTimeout(timer.current);
+    timer.current = undefined;
+    setState(newest.current);
+  };
+  const advance = (next: KeyState): void => {
+    if (next.version > (newest.current?.version ?? -1)) newest.current = next;
+  };
+  const refresh = async (signal?: AbortSignal): Promise<KeyState> => {
+    const before = newest.current;
+    const found = await readLocal(client, key, signal);
+    // Purging a tombstone lowers the version, so a read also replaces a higher version unless it raced with an event.
+    if (newest.current === before) newest.current = found;
+    else advance(found);
+    render();
+    return found;
+  };
+  const { error, reload } = useLoad(refresh, []);
+  const watch = useWatch({ key }, ({ event, data }) => {
+    if (event === "gap") return reload();
+    advance(data);
+    timer.current ??= setTimeout(render, RENDER_EVERY_MS);
+  });
+  const write: LiveKey["write"] = async (base, value) => {
+    const last = unsettled.current;
+    const isRetry = last !== null && last.base.version === base.version && areSame(last.value, value);
+    const idempotencyKey = isRetry ? last.idempotencyKey : randomKey();
+    unsettled.current = { base, value, idempotencyKey };
+    const options = { idempotencyKey, ...(base.value === null ? { ifAbsent: true } : { ifVersion: base.version }) };
+    const lease = value === null ? undefined : base.lease;
+    try {
+      const { version } = await (value === null ? client.delete(key, options) : client.put(key, value, { ...options, lease }));
+      unsettled.current = null;
+      advance({ value, version, lease });
+      render();
+      return null;
+    } catch (failure) {
+      if (!(failure instanceof NothingHappened)) throw failure;
+      unsettled.current = null;
+      if (failure.code !== "preconditionFailed" && failure.code !== "leaseNotFound") throw failure;
+      // The response has the other value, but not its lease.
+      const current = await refresh();
+      if (current.version === base.version) throw failure;
+      return current;
+    }
+  };
+  return { key, state, error, watch, write };
+}
+
+async function readLocal(client: Session["client"], key: WireBytes, signal: AbortSignal | undefined): Promise<KeyState> {
+  try {
+    return (await client.get(key, { read: "local", mustExist: true, signal })) as KeyState;
+  } catch (error) {
+    // Only the error has the version of an absent key.
+    const version = error instanceof NothingHappened && error.code === "notFound" ? error.details["version"] : undefined;
+    if (typeof version !== "number") throw error;
+    return { value: null, version };
+  }
+}
+
+/** Not `crypto.randomUUID`, which exists only over HTTPS and on localhost. */
+function randomKey(): string {
+  return `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
+}

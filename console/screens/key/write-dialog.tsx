@@ -1,0 +1,99 @@
+/** The review of a conditional write: its diff, then a conflict or an unknown outcome if there is one. */
+import type { JSX } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
+import { labelOf } from "../../core/bytes.ts";
+import { useAction } from "../../core/use-action.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { Diff } from "../../ui/editor.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import type { KeyState, LiveKey } from "./use-key.ts";
+import { modeFor, toEditable } from "./value-text.ts";
+import { ValueView } from "./value-view.tsx";
+
+type Props = {
+  readonly live: LiveKey;
+  /** Only the first one counts: a write never replaces a version that the user has not seen. */
+  readonly base: KeyState;
+  /** null deletes the key. */
+  readonly value: WireBytes | null;
+  readonly verb: "Save" | "Restore" | "Delete";
+  readonly valueLabel?: string;
+  onClose(): void;
+  onWritten(): void;
+};
+
+export function WriteDialog({ live, value, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
+  const [{ base, isConflict }, setCondition] = useState({ base: given.base, isConflict: false });
+  const { isBusy, error, run } = useAction();
+  const isOpen = useRef(true);
+  useLayoutEffect(() => {
+    return () => {
+      isOpen.current = false;
+    };
+  }, []);
+  const submit = async (): Promise<void> => {
+    const current = await live.write(base, value);
+    // The user may have gone back and typed more, which `onWritten` would discard.
+    if (!isOpen.current) return;
+    if (current === null) onWritten();
+    else setCondition({ base: current, isConflict: true });
+  };
+  const isUnknown = error instanceof OutcomeUnknown;
+  const afterConflict = base.value === null ? "Create the key again" : `${value === null ? "Delete" : "Overwrite"} version ${base.version}`;
+  const button = (
+    <button type="submit" class={value === null || isConflict ? "danger" : "primary"} aria-busy={isBusy}>
+      {isBusy ? "Writing…" : isUnknown ? "Retry" : isConflict ? afterConflict : verb}
+    </button>
+  );
+  const isGone = value === null && base.value === null;
+  return (
+    <Dialog
+      title={`${verb} ${labelOf(live.key, 80)}`}
+      isWide={value !== null}
+      closeLabel={verb === "Save" ? "Back to the editor" : isUnknown || isGone ? "Close" : "Cancel"}
+      onClose={onClose}
+      onSubmit={() => run(submit)}
+      actions={isGone ? undefined : button}
+    >
+      {isConflict && (
+        <Notice tone="warning">
+          <strong>Conflict.</strong> The key was {base.value === null ? "deleted" : `changed to version ${base.version}`} in the meantime,
+          so this request wrote nothing.
+        </Notice>
+      )}
+      {value !== null && <Comparison base={base} value={value} valueLabel={valueLabel} />}
+      {value === null && base.value !== null && (
+        <>
+          <p>This deletes version {base.version}. You can restore it for as long as it is in the history.</p>
+          <ValueView value={base.value} format={modeFor(base.value)} />
+        </>
+      )}
+      <ErrorNotice error={error} />
+      {isUnknown && <p>A retry is safe. It uses the same idempotency key, so the change is applied at most once.</p>}
+    </Dialog>
+  );
+}
+
+type ComparisonProps = { readonly base: KeyState; readonly value: WireBytes; readonly valueLabel: string };
+
+function Comparison({ base, value, valueLabel }: ComparisonProps): JSX.Element {
+  const { before, after, isSame } = useMemo(() => {
+    const mode = modeFor(base.value, value);
+    return { before: toEditable(base.value, mode), after: toEditable(value, mode), isSame: areSame(base.value, value) };
+  }, [base, value]);
+  return (
+    <>
+      {isSame && <Notice tone="neutral">Both values are the same. Writing changes only the version.</Notice>}
+      <Diff
+        before={{ label: base.value === null ? "No value" : `Version ${base.version}`, text: before }}
+        after={{ label: valueLabel, text: after }}
+      />
+      <p class="muted">
+        The value is written only if the key {base.value === null ? "is still absent" : `still has version ${base.version}`}.
+        {base.lease !== undefined && " The key keeps its lease."}
+      </p>
+    </>
+  );
+}

@@ -1,0 +1,88 @@
+/**
+ * CodeMirror, which only editor.tsx loads, on demand. Each view is in a shadow root: there CodeMirror uses constructed style sheets, which
+ * the content security policy allows. Tab is not bound, so it moves the focus.
+ */
+import { history, historyKeymap, standardKeymap } from "@codemirror/commands";
+import { json } from "@codemirror/lang-json";
+import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
+import { MergeView } from "@codemirror/merge";
+import { EditorState, type Extension } from "@codemirror/state";
+import { EditorView, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
+import { tags } from "@lezer/highlight";
+
+export type Labelled = { readonly label: string; readonly text: string };
+export type EditorOptions = Labelled & { readonly isJson: boolean; readonly lineBreak: string; onChange(text: string): void };
+export type EditorHandle = { setText(text: string): void; destroy(): void };
+
+const theme = EditorView.theme({
+  "&": { color: "var(--text)", backgroundColor: "var(--surface)", fontSize: "13px" },
+  "&.cm-focused": { outline: "none" },
+  ".cm-scroller": { fontFamily: "var(--mono)", lineHeight: "1.5" },
+  ".cm-content": { caretColor: "var(--text)" },
+  ".cm-gutters": { color: "var(--muted)", backgroundColor: "var(--surface-raised)", border: "none" },
+  ".cm-specialChar": { color: "var(--bad)" },
+  ".cm-collapsedLines": { color: "var(--muted)", background: "var(--surface-raised)" },
+  "&.cm-merge-a .cm-changedLine": { backgroundColor: "var(--bad-background)" },
+  "&.cm-merge-b .cm-changedLine": { backgroundColor: "var(--good-background)" },
+  "&.cm-merge-a .cm-changedText": { background: "color-mix(in srgb, var(--bad) 25%, transparent)" },
+  "&.cm-merge-b .cm-changedText": { background: "color-mix(in srgb, var(--good) 25%, transparent)" },
+});
+const editorSize = EditorView.theme({ "&": { maxHeight: "60vh" }, ".cm-content, .cm-gutter": { minHeight: "12rem" } });
+const colours = HighlightStyle.define([
+  { tag: tags.propertyName, color: "var(--accent)" },
+  { tag: tags.string, color: "var(--good)" },
+  { tag: [tags.number, tags.bool, tags.null], color: "var(--warning)" },
+]);
+
+/** With an explicit line separator, CodeMirror keeps all other line endings as characters instead of normalizing them. */
+function basics(label: string, lineBreak: string): Extension {
+  const attributes = EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" });
+  return [EditorState.lineSeparator.of(lineBreak), lineNumbers(), highlightSpecialChars(), EditorView.lineWrapping, attributes, theme];
+}
+
+/** The standard command also removes white space around the cursor, which includes a CR or a BOM. */
+function insertLineBreak(view: EditorView): boolean {
+  const { state } = view;
+  const { from } = state.selection.main;
+  const indentation = /^[ \t]*/.exec(state.sliceDoc(state.doc.lineAt(from).from, from))?.[0] ?? "";
+  view.dispatch(state.replaceSelection(state.lineBreak + indentation), { scrollIntoView: true, userEvent: "input" });
+  return true;
+}
+
+export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak, onChange }: EditorOptions): EditorHandle {
+  let current = text;
+  const extensions = [
+    basics(label, lineBreak),
+    editorSize,
+    history(),
+    keymap.of([{ key: "Enter", run: insertLineBreak, shift: insertLineBreak }, ...standardKeymap, ...historyKeymap]),
+    isJson ? [json(), syntaxHighlighting(colours)] : [],
+    EditorView.clipboardInputFilter.of((pasted) => (lineBreak === "\n" ? pasted : pasted.replace(/\r?\n/g, lineBreak))),
+    EditorView.updateListener.of(({ docChanged, state }) => {
+      if (!docChanged) return;
+      current = state.sliceDoc();
+      onChange(current);
+    }),
+  ];
+  const view = new EditorView({ root, parent: root, doc: text, extensions });
+  view.focus();
+  return {
+    setText(next) {
+      if (next !== current) view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: next } });
+    },
+    destroy: () => view.destroy(),
+  };
+}
+
+export function createDiff(root: ShadowRoot, before: Labelled, after: Labelled): { destroy(): void } {
+  const side = ({ label, text }: Labelled) => ({ doc: text, extensions: [basics(label, "\n"), EditorState.readOnly.of(true)] });
+  // The limits make the diff of very different values coarse instead of slow.
+  const diffConfig = { scanLimit: 5_000, timeout: 200 };
+  const view = new MergeView({ root, parent: root, a: side(before), b: side(after), collapseUnchanged: {}, diffConfig });
+  view.dom.style.maxHeight = "50vh";
+  // A long line is not collapsed, so its first change may be far down.
+  const [chunk] = view.chunks;
+  const first = Math.min((chunk?.fromB ?? 0) + (chunk?.changes[0]?.fromB ?? 0), view.b.state.doc.length);
+  view.b.dispatch({ effects: EditorView.scrollIntoView(first, { yMargin: 60 }) });
+  return view;
+}

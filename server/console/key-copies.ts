@@ -1,0 +1,39 @@
+/** A key as each datacenter has it, by local reads. */
+import { hash } from "node:crypto";
+import { fixedLimits } from "../../protocol/limits.ts";
+import type { Key } from "../../protocol/types.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { type Others, UNKNOWN_PATH } from "./others.ts";
+import { previewOf, type ValuePreview } from "./value-preview.ts";
+
+/** `sha256` is of the whole value, so that copies can be compared without sending them. */
+export type KeyCopy = ValuePreview & { readonly sha256: string | null };
+export type CopyAt = { readonly id: number; readonly name: string; readonly isServing: boolean } & (
+  | { readonly status: "read"; readonly copy: KeyCopy }
+  | { readonly status: "olderBuild" | "unreachable" | "refused"; readonly message: string }
+);
+type Deps = Pick<AppDeps, "replica">;
+
+export async function keyHere({ replica }: Deps, key: Key): Promise<KeyCopy> {
+  const state = await replica.read(key, "local", fixedLimits.timeoutDefaultMs);
+  return { ...previewOf(state), sha256: state.value === null ? null : hash("sha256", state.value) };
+}
+
+export function keyEverywhere(deps: Deps, others: Pick<Others, "keyAt">, key: Key): Promise<CopyAt[]> {
+  const { self, members } = deps.replica.report();
+  return Promise.all(
+    (members?.members ?? []).map(async (member): Promise<CopyAt> => {
+      const place = { id: member.id, name: member.name, isServing: member.id === self };
+      try {
+        const copy = (place.isServing ? await keyHere(deps, key) : await others.keyAt(member, key)) as KeyCopy;
+        if (typeof copy.version !== "number") throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
+        return { ...place, status: "read", copy };
+      } catch (error) {
+        const { code, status, message } = error as { readonly code?: string; readonly status?: number; readonly message?: string };
+        const hasResponded = place.isServing || status !== undefined;
+        const failure = code === UNKNOWN_PATH ? "olderBuild" : hasResponded ? "refused" : "unreachable";
+        return { ...place, status: failure, message: message || String(code) };
+      }
+    }),
+  );
+}

@@ -1,0 +1,37 @@
+/** The console's routes for one key. A token needs the scope `read` only for that key. */
+import type { FastifyInstance, FastifyRequest } from "fastify";
+import { checkPermission, hasPermission } from "../access/tokens.ts";
+import { keyEverywhere } from "../console/key-copies.ts";
+import { keyHistory, pastValue } from "../console/key-history.ts";
+import { keyView } from "../console/key-view.ts";
+import type { Others } from "../console/others.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { checkKey, parseQuery } from "../http/json.ts";
+
+export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
+  const options = { config: { scope: "read" as const, checksKeys: true }, schema: { hide: true } };
+  app.get("/console/key", options, async (request) => {
+    const { changesSearched, ...view } = await keyView(deps, permittedQuery(request, []).key);
+    // The count includes the changes of other keys.
+    return hasPermission(request.permissions, "read", "") ? { ...view, changesSearched } : view;
+  });
+  app.get("/console/key/history", options, async (request) => {
+    const { key, cursor } = permittedQuery(request, ["cursor"]);
+    return keyHistory(deps, key, cursor);
+  });
+  app.get("/console/key/value", options, async (request) => {
+    const query = permittedQuery(request, ["position", "version"]);
+    return pastValue(deps, query.key, query);
+  });
+  app.get("/console/key/datacenters", options, async (request) => {
+    return { datacenters: await keyEverywhere(deps, others, permittedQuery(request, []).key) };
+  });
+}
+
+/** @throws EpoxyError badRequest, forbidden */
+function permittedQuery<Name extends string>({ originalUrl, permissions }: FastifyRequest, names: readonly Name[]) {
+  const query = parseQuery<Name | "key">(originalUrl, ["key", ...names]);
+  const key = checkKey(query.key ?? "", "query.key");
+  checkPermission(permissions, "read", key);
+  return { ...query, key };
+}

@@ -1,0 +1,35 @@
+/** Runs the commands of "Copy as curl" in a shell. */
+import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { curlCommands } from "../../console/screens/key/curl.ts";
+import { createClient } from "../../epoxy-client/src/client.ts";
+import { adminToken, servedCluster } from "../support/served-cluster.ts";
+
+const skip = spawnSync("curl", ["--version"]).status === 0 ? false : "curl is missing";
+
+test("the commands read and write any key, and keep its lease", { skip }, async (t) => {
+  const [{ apiUrl }] = (await servedCluster(t)).places;
+  const client = createClient({ endpoints: [apiUrl], token: adminToken });
+  const cwd = mkdtempSync(join(tmpdir(), "epoxy-curl-"));
+  t.after(() => rmSync(cwd, { recursive: true }));
+  t.after(() => client.close());
+  const value = "a=b&c\r\n\0";
+  writeFileSync(join(cwd, "value"), value);
+  const env = { PATH: process.env["PATH"], EPOXY_TOKEN: adminToken };
+  const run = async (command: string) => (await promisify(execFile)("sh", ["-c", command], { cwd, env })).stdout;
+  const { id: lease } = await client.grant({ ttlMs: 3_600_000 });
+  for (const key of ["app/port", "it's \"$HOME\" `pwd` !\\\n", "[1-2]{a,b}?x#y%41+", ".", "..", "a/../b", "/a//", { base64: "/wAv" }]) {
+    const target = { apiUrl, key, needsToken: true };
+    const { read, write } = curlCommands({ ...target, version: null });
+    assert.match(await run(write), /"version":1/, write);
+    assert.equal(await run(read), value, read);
+    assert.match(await run(curlCommands({ ...target, version: 1, lease }).write), /"version":2/);
+    assert.match(await run(curlCommands({ ...target, version: 1 }).write), /preconditionFailed/);
+    assert.deepEqual(await client.get(key), { key, value, version: 2, lease });
+  }
+});

@@ -1,0 +1,122 @@
+/** The console's routes for one key: its history, and its value in each datacenter. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { createClient } from "../../epoxy-client/src/client.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import type { Key, Write } from "../../protocol/types.ts";
+import { Secret } from "../../server/access/secret.ts";
+import type { CopyAt } from "../../server/console/key-copies.ts";
+import type { HistoryPage } from "../../server/console/key-history.ts";
+import { buildPeerApp } from "../../server/peers/port.ts";
+import { adminToken, peerSecret, servedCluster } from "../support/served-cluster.ts";
+import { anInstance, fakeApp, fakeChanges, fakePeerDeps, fakeReplica } from "./fake-replica.ts";
+
+const write = (key: string, version: number, text = `v${version}`): Write => ({
+  kind: "value",
+  id: key as Key,
+  record: { value: Buffer.from(text), version },
+});
+
+function historyOver(t: TestContext, store: ReturnType<typeof fakeChanges>) {
+  const { app } = fakeApp({ store });
+  t.after(() => app.close());
+  const get = (path: string) => app.inject({ url: `/console/key/${path}` });
+  const pages = async (): Promise<HistoryPage[]> => {
+    const all: HistoryPage[] = [(await get("history?key=k")).json()];
+    while (all.at(-1)?.cursor !== null) all.push((await get(`history?key=k&cursor=${all.at(-1)?.cursor}`)).json());
+    return all;
+  };
+  return { get, pages, versions: async () => (await pages()).flatMap((page) => page.versions.map(({ version }) => version)) };
+}
+
+const downFrom = (first: number, last: number) => Array.from({ length: first - last + 1 }, (_, i) => first - i);
+
+test("the pages have every kept version once, also if one change has many", async (t) => {
+  const store = fakeChanges();
+  for (let version = 1; version <= 50; version++) store.push({ instance: anInstance, writes: [write("k", version), write("k2", version)] });
+  const together = downFrom(100, 51).reverse();
+  store.push({ instance: anInstance, writes: together.flatMap((version) => [write("j", version), write("k", version)]) });
+  const { pages, versions } = historyOver(t, store);
+  assert.deepEqual(await versions(), downFrom(100, 1));
+  assert.ok((await pages()).every((page) => page.versions.length <= 20));
+  for (const oldest of [2, 13, 38, 50]) {
+    store.forgetBefore(oldest);
+    assert.deepEqual(await versions(), downFrom(100, oldest));
+  }
+});
+
+test("one request reads a bounded number of changes and of bytes", async (t) => {
+  for (const [count, text, readMax] of [
+    [25_000, "", 10_200],
+    [40, "x".repeat(1024 * 1024), 8],
+  ] as const) {
+    const store = fakeChanges();
+    store.push({ instance: anInstance, writes: [write("k", 7)] });
+    const other = { instance: anInstance, writes: [write("other", 1, text)] };
+    for (let i = 0; i < count; i++) store.push(other);
+    let read = 0;
+    const changes: typeof store.changes = (after, limit) => {
+      read += limit;
+      return store.changes(after, limit);
+    };
+    const { get, versions } = historyOver(t, { ...store, changes });
+    assert.deepEqual((await get("history?key=k")).json().versions, []);
+    assert.ok(read <= readMax, String(read));
+    assert.deepEqual(await versions(), [7]);
+  }
+});
+
+test("a whole value comes from its change, or from the change that replaced it", async (t) => {
+  const store = fakeChanges();
+  const previous = ["of the other key", "before"].map((text, i) => ({ value: Buffer.from(text), version: 3 + i }));
+  store.push({ instance: anInstance, writes: [write("other", 9), write("k", 5, "x".repeat(600))], previous });
+  const { get, pages } = historyOver(t, store);
+  const found = (await pages())[0]?.versions[0];
+  assert.deepEqual([found?.value, found?.valueBytes, found?.previous?.value, found?.atMs], ["x".repeat(512), 600, "before", null]);
+  assert.deepEqual((await get("value?key=k&position=1&version=5")).json(), { value: "x".repeat(600) });
+  assert.deepEqual((await get("value?key=k&position=1&version=4")).json(), { value: "before" });
+  for (const query of ["position=1&version=9", "position=1&version=3", "position=2&version=5"])
+    assert.equal((await get(`value?key=k&${query}`)).statusCode, 404, query);
+  for (const path of ["history", "history?key=k&cursor=-1", "value?key=k&position=0&version=1", "value?key=k&position=1"])
+    assert.equal((await get(path)).statusCode, 400, path);
+});
+
+test("a token for a prefix gets its keys in all datacenters, and nothing about other keys", async (t) => {
+  const token = "the-services-of-team-a";
+  const tokens = [
+    { scope: "admin" as const, token: new Secret(adminToken) },
+    { scope: "read" as const, prefix: "a/", token: new Secret(token) },
+  ];
+  const { places } = await servedCluster(t, { tokens });
+  const client = createClient({ endpoints: [places[0].apiUrl], token: adminToken });
+  t.after(() => client.close());
+  const key = { base64: Buffer.from("a/\xff?", "latin1").toString("base64") };
+  await client.propose([
+    { kind: "set", key: "b/hidden", value: "hidden" },
+    { kind: "set", key, value: "mine" },
+  ]);
+  // A linearizable read waits until its datacenter has executed the write.
+  for (const { apiUrl } of places) await fetch(`${apiUrl}/v1/kv/a/%FF%3F`, { headers: { authorization: `Bearer ${token}` } });
+  const get = (path: string) => fetch(`${places[0].apiUrl}/console/key${path}`, { headers: { authorization: `Bearer ${token}` } });
+  const [first] = ((await (await get("/history?key=a/%FF%3F")).json()) as HistoryPage).versions;
+  assert.deepEqual([typeof first?.origin, typeof first?.atMs], ["string", "number"]);
+  for (const path of ["?", "/history?", `/value?position=${first?.position}&version=1&`, "/datacenters?"]) {
+    const text = await (await get(`${path}key=a/%FF%3F`)).text();
+    assert.match(text, /"mine"/, path);
+    assert.doesNotMatch(text, /hidden|changesSearched/, path);
+    assert.equal((await get(`${path}key=b/hidden`)).status, 403, path);
+  }
+
+  const copies = async () => {
+    const { datacenters } = (await (await get("/datacenters?key=a/%FF%3F")).json()) as { datacenters: CopyAt[] };
+    return datacenters.map((each) => (each.status === "read" ? each.copy.value : each.status));
+  };
+  assert.deepEqual(await copies(), ["mine", "mine", "mine"]);
+  const handleQuery = () => Promise.reject(new EpoxyError("notFound", "this build serves no query for this path"));
+  const older = buildPeerApp(fakePeerDeps(fakeReplica().handle, { secrets: [peerSecret], handleQuery }));
+  t.after(() => older.close());
+  places[1].peerUrl = await older.listen({ host: "127.0.0.1", port: 0 });
+  assert.deepEqual(await copies(), ["mine", "olderBuild", "mine"]);
+  await older.close();
+  assert.deepEqual(await copies(), ["mine", "unreachable", "mine"]);
+});
