@@ -14,6 +14,9 @@ export type Labelled = { readonly label: string; readonly text: string };
 export type EditorOptions = Labelled & { readonly isJson: boolean; readonly lineBreak: string; onChange(text: string): void };
 export type EditorHandle = { setText(text: string): void; destroy(): void };
 
+/** The layout of longer lines is slow if they are wrapped. */
+const WRAPPED_LINE_MAX = 10_000;
+
 const theme = EditorView.theme({
   "&": { color: "var(--text)", backgroundColor: "var(--surface)", fontSize: "13px" },
   "&.cm-focused": { outline: "none" },
@@ -35,9 +38,10 @@ const colours = HighlightStyle.define([
 ]);
 
 /** With an explicit line separator, CodeMirror keeps all other line endings as characters instead of normalizing them. */
-function basics(label: string, lineBreak: string): Extension {
+function basics({ label, text }: Labelled, lineBreak: string): Extension {
   const attributes = EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" });
-  return [EditorState.lineSeparator.of(lineBreak), lineNumbers(), highlightSpecialChars(), EditorView.lineWrapping, attributes, theme];
+  const wrapping = text.split("\n").some((line) => line.length > WRAPPED_LINE_MAX) ? [] : EditorView.lineWrapping;
+  return [EditorState.lineSeparator.of(lineBreak), lineNumbers(), highlightSpecialChars(), wrapping, attributes, theme];
 }
 
 /** The standard command also removes white space around the cursor, which includes a CR or a BOM. */
@@ -52,7 +56,7 @@ function insertLineBreak(view: EditorView): boolean {
 export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak, onChange }: EditorOptions): EditorHandle {
   let current = text;
   const extensions = [
-    basics(label, lineBreak),
+    basics({ label, text }, lineBreak),
     editorSize,
     history(),
     keymap.of([{ key: "Enter", run: insertLineBreak, shift: insertLineBreak }, ...standardKeymap, ...historyKeymap]),
@@ -75,14 +79,19 @@ export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak,
 }
 
 export function createDiff(root: ShadowRoot, before: Labelled, after: Labelled): { destroy(): void } {
-  const side = ({ label, text }: Labelled) => ({ doc: text, extensions: [basics(label, "\n"), EditorState.readOnly.of(true)] });
+  const side = ({ label, text }: Labelled) => ({ doc: text, extensions: [basics({ label, text }, "\n"), EditorState.readOnly.of(true)] });
   // The limits make the diff of very different values coarse instead of slow.
   const diffConfig = { scanLimit: 5_000, timeout: 200 };
   const view = new MergeView({ root, parent: root, a: side(before), b: side(after), collapseUnchanged: {}, diffConfig });
   view.dom.style.maxHeight = "50vh";
-  // A long line is not collapsed, so its first change may be far down.
+  // A long line is not collapsed, so its first change may be out of view.
   const [chunk] = view.chunks;
-  const first = Math.min((chunk?.fromB ?? 0) + (chunk?.changes[0]?.fromB ?? 0), view.b.state.doc.length);
-  view.b.dispatch({ effects: EditorView.scrollIntoView(first, { yMargin: 60 }) });
+  for (const [editor, from] of [
+    [view.a, "fromA"],
+    [view.b, "fromB"],
+  ] as const) {
+    const first = Math.min((chunk?.[from] ?? 0) + (chunk?.changes[0]?.[from] ?? 0), editor.state.doc.length);
+    editor.dispatch({ effects: EditorView.scrollIntoView(first, { xMargin: 80 }) });
+  }
   return view;
 }

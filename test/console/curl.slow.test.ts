@@ -22,8 +22,8 @@ test("the commands read and write any key, and keep its lease", { skip }, async 
   writeFileSync(join(cwd, "value"), value);
   const env = { PATH: process.env["PATH"], EPOXY_TOKEN: adminToken };
   const run = async (command: string) => (await promisify(execFile)("sh", ["-c", command], { cwd, env })).stdout;
-  const { id: lease } = await client.grant({ ttlMs: 3_600_000 });
-  for (const key of ["app/port", "it's \"$HOME\" `pwd` !\\\n", "[1-2]{a,b}?x#y%41+", ".", "..", "a/../b", "/a//", { base64: "/wAv" }]) {
+  const { id: lease } = await client.lease({ ttlMs: 3_600_000 });
+  for (const key of ["app/port", 'it\'s "$HOME" `pwd` !\\\n', "[1-2]{a,b}?x#y%41+", ".", "..", "a/../b", "/a//", { base64: "/wAv" }]) {
     const target = { apiUrl, key, needsToken: true };
     const { read, write } = curlCommands({ ...target, version: null });
     assert.match(await run(write), /"version":1/, write);

@@ -100,7 +100,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
           <th>Version</th>
           <th>Value</th>
           <th class="number">Size</th>
-          <th>Written at</th>
+          <th>Origin</th>
           <th>Time</th>
           <th>
             <span class="visually-hidden">Actions</span>
@@ -117,7 +117,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
             <td class="number" data-label="Size">
               {row.valueBytes === null ? "–" : formatBytes(row.valueBytes)}
             </td>
-            <td data-label="Written at">{row.origin ?? unknown}</td>
+            <td data-label="Origin">{row.origin ?? unknown}</td>
             <td data-label="Time">{row.atMs === null ? unknown : new Date(row.atMs).toLocaleString()}</td>
             <td>
               {row.value !== null && button(row, "View")}{" "}

@@ -40,10 +40,13 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
     if (current === null) onWritten();
     else setCondition({ base: current, isConflict: true });
   };
+  // After a conflict the same button overwrites, so it must not keep the focus.
+  const conflict = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => conflict.current?.focus(), [base]);
   const isUnknown = error instanceof OutcomeUnknown;
   const afterConflict = base.value === null ? "Create the key again" : `${value === null ? "Delete" : "Overwrite"} version ${base.version}`;
   const button = (
-    <button type="submit" class={value === null || isConflict ? "danger" : "primary"} aria-busy={isBusy}>
+    <button type="submit" class={value === null || isConflict ? "danger" : "primary"} aria-busy={isBusy} onClick={ignoreRepeatedClick}>
       {isBusy ? "Writing…" : isUnknown ? "Retry" : isConflict ? afterConflict : verb}
     </button>
   );
@@ -58,10 +61,12 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
       actions={isGone ? undefined : button}
     >
       {isConflict && (
-        <Notice tone="warning">
-          <strong>Conflict.</strong> The key was {base.value === null ? "deleted" : `changed to version ${base.version}`} in the meantime,
-          so this request wrote nothing.
-        </Notice>
+        <div ref={conflict} class="key-conflict" tabIndex={-1}>
+          <Notice tone="warning">
+            <strong>Conflict.</strong> The key was {base.value === null ? "deleted" : `changed to version ${base.version}`} in the meantime,
+            so this request wrote nothing.
+          </Notice>
+        </div>
       )}
       {value !== null && <Comparison base={base} value={value} valueLabel={valueLabel} />}
       {value === null && base.value !== null && (
@@ -74,6 +79,11 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
       {isUnknown && <p>A retry is safe. It uses the same idempotency key, so the change is applied at most once.</p>}
     </Dialog>
   );
+}
+
+/** The second click of a double click could confirm a conflict that the user has not seen. */
+function ignoreRepeatedClick(event: MouseEvent): void {
+  if (event.detail > 1) event.preventDefault();
 }
 
 type ComparisonProps = { readonly base: KeyState; readonly value: WireBytes; readonly valueLabel: string };

@@ -100,6 +100,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await second.press("Review and save");
     await confirm(second, "Save");
     await second.sees("Conflict.");
+    await second.page.keyboard.press("Enter");
     for (const text of ["} first", "second"]) await editorHas(second, text, "dialog");
     await second.checkLooks("key-conflict");
     assert.equal((await client.get(key)).version, 2);
@@ -131,7 +132,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
 
   test("markup, control characters and a megabyte stay text, and an edit keeps all other bytes and the lease", async (t) => {
     const client = clientOf(t);
-    const { id: lease } = await client.grant({ ttlMs: 3_600_000 });
+    const { id: lease } = await client.lease({ ttlMs: 3_600_000 });
     const shown = await openConsole(t, cluster.api(1).url, "#/key");
     for (const [name, value, label, added] of [
       ["<img src=x>\u202e\n", "\ufeff<b>x</b>\r\n\0\x1b\n\u2028c\r", "\\ufeff<b>x</b>\\x0d\n\\x00\\x1b", "\nz"],
@@ -151,7 +152,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
       assert.ok(saved.value === value + added, JSON.stringify(saved.value.slice(-40)));
       assert.equal(saved.lease, lease);
     }
-    await client.revoke(lease);
+    await client.revokeLease(lease);
     await shown.sees("This key was deleted");
     shown.assertNoComplaints();
   });
