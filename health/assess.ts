@@ -42,8 +42,12 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
   const members = withLeavingVoters(reported, cluster, datacenters);
   const summary = summarize(members);
+  // Older builds do not report their clock, and this server is the reference.
+  const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map(({ id, name }) => `datacenter ${id} (${name}) clock`);
   const findings = [
-    ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }),
+    ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }).filter(
+      ({ check }) => !unmeasured.includes(check),
+    ),
     ...failingSteps(change),
     // Without a quorum, stuck instances are an effect and not a cause.
     ...(summary.state === "unavailable" ? [] : stuckInstances(datacenters)),
@@ -59,7 +63,7 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
 
 function healthOf(member: Member, report: Report | undefined, here: Report | undefined): Health {
   const own = report?.own ?? null;
-  const problems = own === null ? [report?.error ?? "it sent no report"] : (own.problems ?? []);
+  const problems = own === null ? [`no report from ${member.peerUrl} (${report?.error ?? "not queried"})`] : (own.problems ?? []);
   return {
     ...reportedFields(member, report),
     status: own?.status ?? member.status,

@@ -1,6 +1,8 @@
 /** The banner above every screen. It appears only when something is wrong. */
 import type { JSX } from "preact";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
+import type { Assessment } from "../../health/assess.ts";
+import { describeChange } from "../../health/describe-change.ts";
 import { useCluster } from "../core/cluster.ts";
 import { useHealth } from "../core/health.ts";
 import { hrefOf } from "../core/router.ts";
@@ -26,11 +28,15 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
   if (health === undefined || isOverview) return null;
   const { tone, label } = verdictOf(health);
   if (tone === "good" || tone === "neutral") return null;
-  const [first] = health.problems;
-  const text = health.summary.state === "healthy" && first !== undefined ? `${first.check}: ${first.found}` : health.summary.text;
   return (
     <Notice tone={tone}>
-      <strong>{label}.</strong> <Sentence text={text} /> <a href={hrefOf("overview")}>See what to do</a>
+      <strong>{label}.</strong> <Sentence text={whatIsWrong(health)} /> <a href={hrefOf("overview")}>See what to do</a>
     </Notice>
   );
+}
+
+/** The summary covers only what affects reads and writes. */
+function whatIsWrong({ summary, problems: [first], cluster }: Assessment): string {
+  if (summary.state !== "healthy" || first === undefined) return summary.text;
+  return first.check === "reconfiguration" ? describeChange(cluster) : `${first.check}: ${first.found}`;
 }

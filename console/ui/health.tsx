@@ -34,7 +34,10 @@ export function verdictOfMember({ condition, hasWorker, stalls, status }: Assess
 
 /** A clause of the command line's output as a sentence, with its `commands` as code. */
 export function Sentence({ text }: { readonly text: string }): JSX.Element {
-  const sentence = sentenceOf(text).replace(/^(correct|see|synchronize|not)(?= )/, (word) => word.charAt(0).toUpperCase() + word.slice(1));
+  const sentence = sentenceOf(text).replace(
+    /^(correct|see|synchronize|adding|removing|changing)(?= )/,
+    (word) => word.charAt(0).toUpperCase() + word.slice(1),
+  );
   return <Clause text={sentence} />;
 }
 

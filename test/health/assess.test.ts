@@ -22,7 +22,15 @@ const problemsOf = (changes) => assessed(changes).problems.map(({ check, found }
 test("a healthy cluster has no problems, and a datacenter that is down is one", () => {
   assert.deepEqual([assessed().summary.text, problemsOf({})], ["all 3 voters are ready; writes survive 1 failure", []]);
   assert.equal(assessed({ 3: null }).summary.text, "dc-3 is down; one more failure stops writes");
-  assert.deepEqual(problemsOf({ 3: null }), ["datacenter 3 (dc-3): dc-3 is down: connection refused"]);
+  assert.deepEqual(problemsOf({ 3: null }), ["datacenter 3 (dc-3): dc-3 is down: no report from http://peer (connection refused)"]);
+});
+
+test("a clock that was not measured is not reported as correct", () => {
+  const checks = assessed({ 2: { clockAheadMs: 0 } }).findings.map(({ check }) => check);
+  assert.deepEqual(
+    checks.filter((check) => check.endsWith("clock")),
+    ["datacenter 2 (dc-2) clock"],
+  );
 });
 
 test("a stalled join is a problem although all voters are ready", () => {

@@ -1,9 +1,12 @@
 /** Temporal Cloud bills each query, and an open console polls all the time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { live } from "../../server/access/live.ts";
+import { createOthers } from "../../server/console/others.ts";
 import type { Overview } from "../../server/console/overview.ts";
+import { createConnectPeer } from "../../server/peers/connect.ts";
 import { freePort } from "../support/ports.ts";
-import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { adminToken, peerSecret, servedCluster } from "../support/served-cluster.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 
 const headers = { authorization: `Bearer ${adminToken}` };
@@ -90,3 +93,24 @@ for (const datacenter of [0, 1])
     assert.equal(await poll(datacenter), "settled");
     assert.equal(await queriesIn(9, datacenter), 0);
   });
+
+test("a report has the offset of its datacenter's clock, and a slow response is no offset", async (t) => {
+  const theirMs = Date.now();
+  const { replicas, places } = await servedCluster(t, { clock: { ...steadyClock, wallMs: () => theirMs } });
+  const offsetBetween = async (sentMs: number, receivedMs: number) => {
+    const readings = [sentMs];
+    const clock = { monotonicMs: () => 0, wallMs: () => theirMs + (readings.shift() ?? receivedMs) };
+    const others = createOthers({
+      clock,
+      replica: replicas[0],
+      peerSecrets: live([peerSecret]),
+      connectPeer: createConnectPeer(live(null)),
+    });
+    t.after(() => others.close());
+    return (await others.viewAt({ id: 2, ...places[1] })).clockAheadMs;
+  };
+  assert.deepEqual(
+    [await offsetBetween(-9_000, -8_000), await offsetBetween(8_000, 9_000), await offsetBetween(-9_000, 9_000)],
+    [8_000, -8_000, 0],
+  );
+});

@@ -106,6 +106,11 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
       "why it cannot be recovered",
       "/quorum|datacenters|voters/.test(document.querySelector('.card > .notice:is(.bad, .warning)')?.innerText)",
     );
+    await shown.press("Recover");
+    await shown.until(
+      "the same for the instance's own button",
+      "document.querySelectorAll('.card > .notice:is(.bad, .warning)').length === 2",
+    );
     await shown.checkLooks("instances");
 
     await resumeAll();
