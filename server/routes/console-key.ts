@@ -9,7 +9,7 @@ import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 
 export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
-  const options = { config: { scope: "read" as const, checksKeys: true }, schema: { hide: true } };
+  const options = { config: { scope: "read", checksKeys: true }, schema: { hide: true } } as const;
   app.get("/console/key", options, async (request) => {
     const { changesSearched, ...view } = await keyView(deps, permittedQuery(request, []).key);
     // The count includes the changes of other keys.

@@ -26,6 +26,8 @@ export type TestClusterOptions = {
   readonly learners?: number;
   readonly noRestart?: boolean;
   readonly tls?: boolean;
+  /** Regions to emulate, as for `epoxy dev --wan`. */
+  readonly wan?: string;
   /** A folder that an earlier start used; default: a fresh one. */
   readonly data?: string;
   /** The ports of an earlier start with the same data. */
@@ -74,6 +76,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   const args = ["dev", "--json", "--datacenters", `${datacenters}`, "--servers", `${servers}`, "--port", `${port}`, "--data", folder];
   if (options.noRestart === true) args.push("--no-restart");
   if (options.tls === true) args.push("--tls");
+  if (options.wan !== undefined) args.push("--wan", options.wan);
   if (options.learners !== undefined) args.push("--learners", `${options.learners}`);
   const startMs = performance.now();
   const env = { ...process.env, ...options.env };
