@@ -55,13 +55,14 @@ function insertLineBreak(view: EditorView): boolean {
 
 export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak, onChange }: EditorOptions): EditorHandle {
   let current = text;
+  const withLineBreaks = (added: string): string => (lineBreak === "\n" ? added : added.replace(/\r?\n/g, lineBreak));
   const extensions = [
     basics({ label, text }, lineBreak),
     editorSize,
     history(),
     keymap.of([{ key: "Enter", run: insertLineBreak, shift: insertLineBreak }, ...standardKeymap, ...historyKeymap]),
     isJson ? [json(), syntaxHighlighting(colours)] : [],
-    EditorView.clipboardInputFilter.of((pasted) => (lineBreak === "\n" ? pasted : pasted.replace(/\r?\n/g, lineBreak))),
+    EditorView.clipboardInputFilter.of(withLineBreaks),
     EditorView.updateListener.of(({ docChanged, state }) => {
       if (!docChanged) return;
       current = state.sliceDoc();
@@ -72,7 +73,7 @@ export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak,
   view.focus();
   return {
     setText(next) {
-      if (next !== current) view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: next } });
+      if (next !== current) view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: withLineBreaks(next) } });
     },
     destroy: () => view.destroy(),
   };

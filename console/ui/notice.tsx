@@ -34,7 +34,10 @@ export function messageOf(error: unknown): string {
 
 /** The server's messages are clauses. The first word keeps its case unless it is a plain word, since it may be a datacenter's name. */
 export function sentenceOf(clause: string): string {
-  const text = clause.replace(/^(a|an|all|the|this|there|no|nothing|only|too|it|its|writes|run|start|check|use|lost|cannot)\b(?= )/, capitalized);
+  const text = clause.replace(
+    /^(a|an|all|the|this|there|no|nothing|only|too|it|its|writes|run|start|check|use|lost|cannot)\b(?= )/,
+    capitalized,
+  );
   return /[.!?]$/.test(text) ? text : `${text}.`;
 }
 

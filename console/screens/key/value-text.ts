@@ -3,7 +3,7 @@ import { fromWire, isWellFormed, toWire, type WireBytes } from "../../../epoxy-c
 
 export type EditMode = "text" | "hex";
 
-export const VALUE_BYTES_MAX = 1024 * 1024;
+const VALUE_BYTES_MAX = 1024 * 1024;
 export const JSON_TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s"{}[\],:]+/g;
 /** Indentation grows with the square of the depth. */
 const FORMATTED_CHARACTERS_MAX = 8 * VALUE_BYTES_MAX;

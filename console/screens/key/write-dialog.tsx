@@ -71,7 +71,7 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
       {value !== null && <Comparison base={base} value={value} valueLabel={valueLabel} />}
       {value === null && base.value !== null && (
         <>
-          <p>This deletes version {base.version}. You can restore it for as long as it is in the history.</p>
+          <p>This deletes version {base.version}. It can be restored only while it is in the history.</p>
           <ValueView value={base.value} format={modeFor(base.value)} />
         </>
       )}
