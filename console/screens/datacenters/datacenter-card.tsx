@@ -8,6 +8,9 @@ import { Message } from "./message.tsx";
 
 type Props = { readonly datacenter: Datacenter };
 
+/** It keeps the names of processes unique, and tells an operator nothing. */
+const RANDOM_SUFFIX = / \([0-9a-f]+\)$/;
+
 export function DatacenterCard({ datacenter }: Props): JSX.Element {
   const session = useSession();
   const { id, name, own, problem, isHere, status } = datacenter;
@@ -39,11 +42,13 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
           <div>
             <dt>Processes</dt>
             <dd>
-              {own.processes.map((process) => (
-                <p key={process.name}>
-                  {process.name} {process.build !== own.build && <span class="muted">({process.build})</span>}
-                </p>
-              ))}
+              {own.processes
+                .toSorted((a, b) => a.name.localeCompare(b.name))
+                .map((process) => (
+                  <p key={process.name}>
+                    {process.name.replace(RANDOM_SUFFIX, "")} {process.build !== own.build && <span class="muted">({process.build})</span>}
+                  </p>
+                ))}
             </dd>
           </div>
         )}

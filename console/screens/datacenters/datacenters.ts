@@ -32,7 +32,7 @@ function stateOf(
 ): Pick<Datacenter, "condition" | "problem"> {
   if (votes && own?.id === null) return { condition: "lostData", problem: "its store is empty, so it cannot vote until it rejoins" };
   const problem = problems.join("; ");
-  if (condition === "down") return { condition, problem };
+  if (condition === "down") return { condition, problem: `it does not respond (${problem})` };
   if (condition === "not ready") return { condition: "notReady", problem };
   if (condition === "unreachable") return { condition: "unknown", problem };
   // A voter that is catching up, or only lacks a quorum, still counts towards one.

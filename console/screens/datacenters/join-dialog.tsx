@@ -53,19 +53,24 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
   useEffect(() => (kind === "rejoin" ? check() : undefined), []);
   const coordinatorProblem = kind === "rejoin" && target.isCoordinator ? null : coordinatorProblemOf(datacenters);
   const title = `${VERBS[kind]} ${target?.name ?? "a datacenter"}`;
-  const checkLabel = result === null ? "Check" : "Check again";
-  const button = (
-    <button type="submit" class="primary" aria-disabled={action.isBusy}>
-      {hasPassed ? `${VERBS[kind]} ${target?.name ?? listed.name}` : action.isBusy ? "Checking…" : checkLabel}
-    </button>
+  // Two buttons, so that a double click or a repeated Enter on the check cannot change the members.
+  const buttons = (
+    <>
+      <button type="submit">{action.isBusy && result === null ? "Checking…" : "Check"}</button>
+      <button type="button" class="primary" disabled={!hasPassed || action.isBusy} onClick={submit}>
+        {VERBS[kind]}
+      </button>
+    </>
   );
   return (
-    <Dialog title={title} onClose={onClose} onSubmit={hasPassed ? submit : check} actions={button}>
+    <Dialog title={title} onClose={onClose} onSubmit={check} actions={buttons}>
       <p class="muted">{EXPLANATIONS[kind]}</p>
       {kind !== "rejoin" && (
         <Form fields={fields} reportedApiUrl={result?.apiUrl ?? null} canBeLearner={kind === "add"} onChange={setFields} />
       )}
-      {taken !== undefined && <Notice tone="bad">{taken.name} is a member already. If it has lost its data, use Rejoin instead.</Notice>}
+      {taken !== undefined && !action.isBusy && (
+        <Notice tone="bad">{taken.name} is a member already. If it has lost its data, use Rejoin instead.</Notice>
+      )}
       {result !== null && <Checks checks={result.checks} />}
       <ForecastView forecast={forecastOf(datacenters, { removes: target?.id ?? null, addsVoter: target?.votes ?? !fields.isLearner })} />
       {coordinatorProblem !== null && (

@@ -1,7 +1,7 @@
 /** How many more voters may fail, before and after a membership change. */
 import { type Datacenter, isAvailable } from "./datacenters.ts";
 
-type Counted = Pick<Datacenter, "id" | "votes" | "condition">;
+type Counted = Pick<Datacenter, "id" | "status" | "votes" | "condition">;
 /** `spare` is negative without a quorum. */
 export type Tolerance = { readonly voters: number; readonly available: number; readonly quorum: number; readonly spare: number };
 /** A replacement and a rejoin both remove a datacenter and add one. */
@@ -21,8 +21,9 @@ export function toleranceOf(datacenters: readonly Counted[]): Tolerance {
 
 export function forecastOf(datacenters: readonly Counted[], { removes, addsVoter }: Change): Forecast {
   const before = toleranceOf(datacenters);
-  const added = { id: 0, votes: addsVoter, condition: "up" } as const;
-  const after = toleranceOf([...datacenters.filter(({ id }) => id !== removes), added]);
+  const added = { id: 0, status: "active", votes: addsVoter, condition: "up" } as const;
+  // A voter that an earlier change is removing will be gone too.
+  const after = toleranceOf([...datacenters.filter(({ id, status }) => id !== removes && status !== "leaving"), added]);
   return { before, after, warning: warningOf(before, after) };
 }
 
@@ -40,7 +41,7 @@ function warningOf(before: Tolerance, after: Tolerance): Forecast["warning"] {
     return { tone: "warning", text: `This change lowers the fault tolerance.${consequence}` };
   }
   if (after.voters > before.voters && after.spare === before.spare)
-    return { tone: "neutral", text: "An even number of voters tolerates no more failures than one voter fewer." };
+    return { tone: "neutral", text: `${after.voters} voters tolerate no more failures than ${before.voters}. Prefer an odd number.` };
   return null;
 }
 

@@ -21,7 +21,8 @@ export function Countdown({ ttlMs, leftMs, receivedMs }: Props): JSX.Element {
     <span class="countdown">
       <progress max={ttlMs} value={nowLeftMs} aria-hidden="true" />
       <span>
-        {nowLeftMs < 1_000 ? "Expiring" : formatDuration(nowLeftMs)} <span class="muted">of {formatDuration(ttlMs)}</span>
+        {nowLeftMs < 1_000 ? "Expiring" : formatDuration(nowLeftMs)}{" "}
+        <span class="muted">of {formatDuration(ttlMs).replace(/ 0 \w+$/, "")}</span>
       </span>
     </span>
   );

@@ -25,28 +25,36 @@ function emptyLima(): Promise<void> {
   });
 }
 
-/** Repeats the check until the dialog shows `text`, since a datacenter notices only after a while that its worker has come or gone. */
-async function checkUntil(shown: ConsolePage, text: string): Promise<void> {
-  const dialog = () => shown.page.evaluate(`document.querySelector("dialog").innerText`);
+/**
+ * Repeats the check until it finds `problem`, or passes if none is given. A datacenter notices only after a while that its worker has come
+ * or gone.
+ */
+async function checkUntil(shown: ConsolePage, problem?: string): Promise<void> {
+  const found = `document.querySelector("dialog").innerText.includes(${JSON.stringify(problem)})`;
   const attempt = async () => {
-    await shown.until("a result", `document.querySelector("dialog .candidate-checks") !== null`);
-    if ((await dialog()).includes(text)) return true;
-    await shown.press("Check again");
-    return false;
+    await shown.press("Check");
+    await shown.seesNo("Checking…", "dialog");
+    return shown.page.evaluate(problem === undefined ? `!document.querySelector("dialog .primary").disabled` : found);
   };
-  await eventually(`the check says ${text}`, hangTimeoutMs, attempt, 500);
+  await eventually(`the check ${problem ?? "passes"}`, hangTimeoutMs, attempt, 500);
 }
 
 async function enter(shown: ConsolePage, name: string, peerUrl: string): Promise<void> {
   await shown.fill("Name", name);
   await shown.fill("Peer address", peerUrl);
-  await shown.press("Check");
 }
 
 async function seesSettled(shown: ConsolePage, voters: number): Promise<void> {
   const conditions = ["No change is in progress", `${voters} of ${voters} voters available`].map((text) => `text.includes("${text}")`);
   const condition = `((text) => ${conditions.join(" && ")})(document.querySelector("main").innerText)`;
   await shown.until(`${voters} settled voters`, `document.querySelector("dialog") === null && ${condition}`);
+}
+
+/** The events of all runs, since a workflow may continue as new at any time. */
+async function eventsOf(workflow: TemporalClient["workflow"], id: string, runId?: string) {
+  const { events } = await workflow.getHandle(id, runId).fetchHistory();
+  const previous = events[0].workflowExecutionStartedEventAttributes.continuedExecutionRunId;
+  return previous ? [...(await eventsOf(workflow, id, previous)), ...events] : events;
 }
 
 describe("the console's datacenters", { skip: noBrowser }, () => {
@@ -87,17 +95,19 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await checkUntil(shown, "has the name lima in its settings");
     await checkUntil(shown, "has no worker");
     await shown.checkLooks("datacenters-check-failed");
-    assert.equal((await shown.buttons()).includes("Add quito"), false);
+    assert.equal(await shown.page.$eval("dialog .primary", (button) => button.disabled), true);
+    await shown.find("checkbox", "Add as a learner, which does not vote").click();
+    await shown.seesNo("4 voters", "dialog");
   });
 
   test("a join that cannot reach its datacenter names the cause, and is cancelled", async (t) => {
     const shown = await open(t);
     await shown.press("Add a datacenter");
     await enter(shown, "lima", lima.peerUrl);
-    await checkUntil(shown, "Add lima");
+    await checkUntil(shown);
     lima.signal("SIGSTOP", "server");
     t.after(() => lima.signal("SIGCONT", "server"));
-    await shown.press("Add lima");
+    await shown.press("Add");
     await shown.sees("lima: health check");
     await shown.sees("once this is corrected");
     await shown.press("Cancel the change");
@@ -112,11 +122,11 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     const shown = await open(t);
     await shown.press("Add a datacenter");
     await enter(shown, "lima", lima.peerUrl);
-    await checkUntil(shown, "Add lima");
+    await checkUntil(shown);
     await shown.sees("4 of 4 voters available", "dialog");
     await shown.checkLooks("datacenters-add");
     lima.signal("SIGSTOP", "worker");
-    await shown.press("Add lima");
+    await shown.press("Add");
     await shown.sees("lima has no worker", ".change-progress");
     await shown.sees("Transfer the snapshot", "[aria-current=step]");
     await shown.checkLooks("datacenters-stalled");
@@ -132,7 +142,7 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     const { workflow } = new TemporalClient({ connection, namespace });
     const summaries: string[] = [];
     for (const id of ["coordinator", `replica/${(await members()).at(-1).id}`]) {
-      const { events } = await workflow.getHandle(`epoxy/default/${id}`).fetchHistory();
+      const events = await eventsOf(workflow, `epoxy/default/${id}`);
       for (const event of events.filter((each) => each.timerStartedEventAttributes || each.activityTaskScheduledEventAttributes)) {
         assert.ok(event.userMetadata?.summary, `event ${event.eventId} of ${id}`);
         summaries.push(JSON.parse(Buffer.from(event.userMetadata.summary.data).toString()));
@@ -155,9 +165,14 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     const shown = await open(t);
     await shown.sees("Lost its data");
     await shown.press("Rejoin lima");
-    await checkUntil(shown, "Cancel\nRejoin lima");
+    await checkUntil(shown);
     await shown.checkLooks("datacenters-rejoin");
-    await shown.press("Rejoin lima");
+    // The server checks the datacenter again, and changes nothing if that check times out.
+    await eventually("the rejoin is accepted", hangTimeoutMs, async () => {
+      await shown.press("Rejoin");
+      await shown.until("a response", `document.querySelector("dialog .primary")?.disabled !== true`);
+      return (await shown.page.$("dialog [role=alert]")) === null;
+    });
     await seesSettled(shown, 4);
     assert.deepEqual(
       (await members()).slice(3).map(({ id, name }) => [id, name]),
@@ -190,9 +205,9 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await emptied;
     await shown.press("Replace dc-3");
     await enter(shown, "lima", lima.peerUrl);
-    await checkUntil(shown, "Cancel\nReplace dc-3");
+    await checkUntil(shown);
     await shown.sees("Tolerates 1 failure", "dialog");
-    await shown.press("Replace dc-3");
+    await shown.press("Replace");
     await seesSettled(shown, 3);
     assert.deepEqual(await names(), ["dc-1", "dc-2", "lima"]);
     shown.assertNoComplaints();
