@@ -20,7 +20,7 @@ import { addConsoleFiles } from "./console-files.ts";
 import { addConsoleKeyRoutes } from "./console-key.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { readTokenBase } from "./leases.ts";
-import { addCandidateCheckRoute } from "./members/candidate-check.ts";
+import { candidateCheck } from "./members/candidate-check.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
 
@@ -61,7 +61,7 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     return leasesView(deps.replica, after === "" ? null : leaseFromJson(after, "query.after"));
   });
   app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
-  addCandidateCheckRoute(app, deps, others);
+  app.get("/console/candidate", { ...read, config: { scope: "admin" } }, (request) => candidateCheck(deps, others, request));
   addConsoleKeyRoutes(app, deps, others);
 }
 

@@ -1,5 +1,5 @@
 /** `GET /console/candidate`: whether the datacenter at an address could join now. It changes nothing. */
-import type { FastifyInstance } from "fastify";
+import type { FastifyRequest } from "fastify";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { CONTROL_CHARACTER, parseMember } from "../../../protocol/parse-member.ts";
 import type { Candidate, Others } from "../../console/others.ts";
@@ -19,16 +19,18 @@ const REACHABLE = "It responds at its peer address";
 /** A problem may quote the response of a server that is not Epoxy's. */
 const PROBLEM_CHARACTERS_MAX = 500;
 
-export function addCandidateCheckRoute(app: FastifyInstance, deps: AppDeps, others: Pick<Others, "candidateAt">): void {
-  const admin = { config: { scope: "admin" as const }, schema: { hide: true } };
-  app.get("/console/candidate", admin, async ({ originalUrl, headers }) => {
-    // A server without tokens accepts a GET from any site's page. Such a page cannot set a header unless `allowedOrigins` lists it.
-    if (headers["epoxy-timeout-ms"] === undefined)
-      throw new EpoxyError("forbidden", "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms");
-    const surveyed = await survey(others, listedOf(originalUrl));
-    if (surveyed.candidate === null) return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
-    return checkCandidate(surveyed, surveyed.candidate, { cluster: deps.datacenter.cluster, format: deps.replica.report().format });
-  });
+/** @throws EpoxyError forbidden, badRequest */
+export async function candidateCheck(
+  deps: AppDeps,
+  others: Pick<Others, "candidateAt">,
+  { originalUrl, headers }: FastifyRequest,
+): Promise<CandidateCheck> {
+  // A server without tokens accepts a GET from any site's page. Such a page cannot set a header unless `allowedOrigins` lists it.
+  if (headers["epoxy-timeout-ms"] === undefined)
+    throw new EpoxyError("forbidden", "this route contacts another server, so a link cannot call it: send the header Epoxy-Timeout-Ms");
+  const surveyed = await survey(others, listedOf(originalUrl));
+  if (surveyed.candidate === null) return { apiUrl: null, checks: [checkOf(REACHABLE, `${surveyed.name} ${surveyed.failure}`)] };
+  return checkCandidate(surveyed, surveyed.candidate, { cluster: deps.datacenter.cluster, format: deps.replica.report().format });
 }
 
 /** Accepts what `POST /v1/cluster/replicas` accepts. @throws EpoxyError badRequest */
