@@ -25,7 +25,7 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
   };
   const submit = (
     <button type="submit" class="primary" disabled={isBusy}>
-      Restore
+      Undelete
     </button>
   );
   return (

@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { hrefOf, navigate } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
+import { verdictOfMember } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { Badge, Notice, type Tone } from "../../ui/notice.tsx";
 import { type Datacenter, isAvailable } from "./datacenters.ts";
@@ -79,14 +80,12 @@ function Actions({ datacenter }: Props): JSX.Element {
   );
 }
 
-function badgeOf({ condition, status, own }: Datacenter): readonly [Tone, string] {
+/** The overview's status, except for the two that matter only to membership changes. */
+function badgeOf({ condition, status, health }: Datacenter): readonly [Tone, string] {
   if (status === "leaving") return ["neutral", "Leaving"];
-  if (condition === "down") return ["bad", "Down"];
   if (condition === "lostData") return ["bad", "Lost its data"];
-  if (condition === "notReady") return ["bad", "Not ready"];
-  if (condition === "unknown") return ["warning", "No report"];
-  if (own?.hasWorker === false) return ["warning", "No worker"];
-  return status === "joining" ? ["neutral", "Joining"] : ["good", "Up"];
+  const { tone, label } = verdictOfMember(health);
+  return [tone, label.charAt(0).toUpperCase() + label.slice(1)];
 }
 
 function roleOf({ votes, isCoordinator, status }: Datacenter): string {

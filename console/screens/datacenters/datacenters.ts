@@ -7,6 +7,7 @@ import type { ClusterState } from "../../core/cluster.ts";
 
 export type Datacenter = Member & {
   readonly own: OwnView | null;
+  readonly health: Assessment["members"][number];
   readonly votes: boolean;
   /** `lostData`: it is a voter, but runs with an empty store. `unknown`: its peers reach it, but its report is missing. */
   readonly condition: "up" | "down" | "lostData" | "notReady" | "unknown";
@@ -22,7 +23,7 @@ export function datacentersOf({ cluster, datacenters }: ClusterState, { members 
     const health = members[i] as Assessment["members"][number];
     const own = datacenters.find(({ id }) => id === member.id)?.own ?? null;
     const place = { isCoordinator: member.id === cluster.coordinator, isHere: member.id === cluster.replica.id };
-    return { ...member, ...stateOf(health, own), ...place, own, votes: health.votes };
+    return { ...member, ...stateOf(health, own), ...place, own, health, votes: health.votes };
   });
 }
 

@@ -26,7 +26,7 @@ export function DatacentersTab({ name }: { readonly name: WireBytes }): JSX.Elem
       <ErrorNotice error={error} />
       {data === undefined && error === null && <Empty>Loading…</Empty>}
       {data !== undefined && (
-        <table class="stacked key-table">
+        <table class="stacked key-versions">
           <thead>
             <tr>
               <th>Datacenter</th>

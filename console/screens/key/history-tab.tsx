@@ -94,7 +94,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
   );
   const unknown = <span class="muted">Unknown</span>;
   return (
-    <table class="stacked key-table">
+    <table class="stacked key-versions">
       <thead>
         <tr>
           <th>Version</th>

@@ -16,7 +16,7 @@ const COLUMNS = ["Writes/s", "Reads/s", "Write p50", "Write p99", "Fast path", "
 
 export function DatacenterTable({ members, state, latest }: Props): JSX.Element {
   return (
-    <Card title="Datacenters" actions={<a href={hrefOf("datacenters")}>Members</a>}>
+    <Card title="Datacenters" actions={<a href={hrefOf("datacenters")}>Details</a>}>
       <table class="stacked load">
         <thead>
           <tr>

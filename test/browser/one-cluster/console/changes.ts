@@ -31,7 +31,7 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await shown.sees("4 events");
     await shown.press("Undelete feed/large");
     await shown.checkLooks("changes-undelete");
-    await shown.press("Restore");
+    await shown.press("Undelete");
     await shown.sees("Restored feed/large");
     assert.ok((await client.get("feed/large")).value === large);
     await shown.sees("5 events");
@@ -43,7 +43,7 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await shown.sees("2 more since the pause");
     await shown.seesNo("blue");
     await shown.press("Undelete feed/theme");
-    await shown.press("Restore");
+    await shown.press("Undelete");
     await shown.sees("The key has changed since this delete");
     assert.equal(await client.get("feed/theme"), null);
     await shown.press("Cancel");
