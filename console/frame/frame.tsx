@@ -8,6 +8,7 @@ import { hrefOf, navigate, useRoute } from "../core/router.ts";
 import { type Session, useSession } from "../core/session.ts";
 import { useLoad } from "../core/use-load.ts";
 import { PageHeader } from "../ui/layout.tsx";
+import { ErrorBoundary } from "./error-boundary.tsx";
 import { HealthBanner } from "./health-banner.tsx";
 import { type Screen, screens } from "./screens.ts";
 
@@ -44,11 +45,15 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
           <SessionInfo session={session} onSignOut={onSignOut} />
         </header>
         <main ref={main} tabIndex={-1}>
-          {seesCluster && <HealthBanner isOverview={route.screen === "overview"} />}
+          <ErrorBoundary part="the cluster's health" retryOn={cluster.data}>
+            {seesCluster && <HealthBanner isOverview={route.screen === "overview"} />}
+          </ErrorBoundary>
           {screen === undefined ? (
             <PageHeader title="No such view">This URL names no view, or one that needs a token for all keys.</PageHeader>
           ) : (
-            <screen.Component route={route} />
+            <ErrorBoundary part="this view" retryOn={route}>
+              <screen.Component route={route} />
+            </ErrorBoundary>
           )}
         </main>
       </div>

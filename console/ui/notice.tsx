@@ -1,5 +1,6 @@
 import type { ComponentChildren, JSX } from "preact";
-import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
+import { otherClusterCode } from "../../epoxy-client/src/cluster-id.ts";
+import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
 
@@ -28,7 +29,12 @@ export function Badge({ tone, children }: { readonly tone: Tone; readonly childr
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
+/** The client's remedies for another cluster and for a refused token are meant for programs, so they are replaced. */
 export function messageOf(error: unknown): string {
+  if (error instanceof NothingHappened && error.code === otherClusterCode)
+    return "this server now belongs to another cluster, which may have been restored from a backup: reload the page to use it";
+  if (error instanceof NothingHappened && error.status === 401)
+    return "this server no longer accepts this tab's token: reload the page to sign in again";
   return error instanceof Error ? error.message : String(error);
 }
 

@@ -31,7 +31,10 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
   const { isBusy, error, run } = useAction();
   const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
     if (file === undefined) return undefined;
-    const { readImport } = await import("./read-import.ts");
+    const { readImport } = await import("./read-import.ts").catch((cause: unknown) => {
+      // An upgrade of the server renames the chunks.
+      throw new Error("the code for imports could not be loaded: check the connection, and reload the page", { cause });
+    });
     return readImport(file, { format, allowIncomplete, signal, mayWrite: (key) => may("write", key) });
   };
   const plan = useLoad(read, [choice, format, allowIncomplete]);
