@@ -1,6 +1,6 @@
 /** The health of a cluster from one server's overview alone. A browser cannot reach the other datacenters, as the commands do. */
 import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/src/types.ts";
-import { clusterFindings } from "./checks.ts";
+import { checkNameOf, clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
 import { type Finding, finding } from "./finding.ts";
 import { type Health, type OwnView, reportedFields, withLeavingVoters } from "./member.ts";
@@ -32,6 +32,8 @@ export type Assessment = {
   readonly findings: readonly Finding[];
   /** The findings that are not ok. A cluster may have some although its summary is `healthy`, which refers only to reads and writes. */
   readonly problems: readonly Finding[];
+  /** The findings of datacenters that are not ready through no fault of their own: they wait for a quorum, or do not vote. */
+  readonly waiting: readonly Finding[];
 };
 
 export function assess(overview: { readonly cluster: ClusterResponse; readonly datacenters: readonly Report[] }): Assessment {
@@ -43,7 +45,7 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const members = withLeavingVoters(reported, cluster, datacenters);
   const summary = summarize(members);
   // Older builds do not report their clock, and this server is the reference.
-  const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map(({ id, name }) => `datacenter ${id} (${name}) clock`);
+  const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map((member) => `${checkNameOf(member)} clock`);
   const findings = [
     ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }).filter(
       ({ check }) => !unmeasured.includes(check),
@@ -58,6 +60,7 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
     summary,
     findings,
     problems: findings.filter(({ ok }) => !ok),
+    waiting: findings.filter(({ ok, check }) => ok && members.some((member) => !member.ready && checkNameOf(member) === check)),
   };
 }
 

@@ -37,6 +37,11 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
   return findings;
 }
 
+/** The name of a datacenter's main check, with which its other checks begin. */
+export function checkNameOf({ id, name }: Pick<Health, "id" | "name">): string {
+  return `datacenter ${id} (${name})`;
+}
+
 /** It responds at neither address. That is one finding, so its effects on other checks are not reported again. */
 function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
   return !reachable && !refuses && tlsHint === null && ownProblems === null;
@@ -92,7 +97,7 @@ function checkMember(member: Health, survey: Survey): Finding[] {
   const { cluster, members, hasQuorum } = survey;
   const { coordinator, reconfiguration } = cluster;
   const isSettled = reconfiguration?.phase === "settled";
-  const name = `datacenter ${member.id} (${member.name})`;
+  const name = checkNameOf(member);
   const takeover =
     member.id === coordinator ? "epoxy --api URL members takeover (URL: the datacenter that takes over the coordinator), then " : "";
   if (member.refuses)
@@ -130,7 +135,8 @@ function checkMember(member: Health, survey: Survey): Finding[] {
 
 function checkRunning(name: string, member: Health, { members }: Survey): Finding[] {
   const isOut = (each: Health) => isGone(each) || hasStoreFault(each);
-  const gone = members.filter(isOut).map(({ id }) => id);
+  // A datacenter that is being added responds to no heartbeat until it has joined.
+  const excused = members.filter((each) => isOut(each) || (each.status === "joining" && !each.votes)).map(({ id }) => id);
   const voters = members.filter(({ votes }) => votes);
   // Without a majority no voter is ready. The findings are the voters that are gone, not those that wait for them.
   const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
@@ -153,26 +159,28 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
       "synchronize both clocks by NTP: peers refuse each other if a clock is wrong",
     ),
     ...(member.warnings ?? []).map((warning) => failure(`${name} ${member.store}`, warning)),
-    ...(member.status === "active" && !hasStoreFault(member) ? checkPeers(name, member, gone) : []),
+    ...(member.status === "active" && !hasStoreFault(member) ? checkPeers(name, member, excused) : []),
   ];
 }
 
 /** A server keeps serving with its previous settings and its open connections, so these faults would otherwise show at its next restart. */
-function checkSettings({ id, name, settingsProblems = [] }: Health): Finding[] {
+function checkSettings(member: Health): Finding[] {
+  const { settingsProblems = [] } = member;
   const remedy = "correct its files before its next restart, and run `epoxy config check` there";
-  return settingsProblems.map((problem) => finding(`datacenter ${id} (${name}) settings`, false, problem, remedy));
+  return settingsProblems.map((problem) => finding(`${checkNameOf(member)} settings`, false, problem, remedy));
 }
 
-function checkWorker({ id, name, hasWorker }: Health): Finding[] {
-  return hasWorker === false ? [finding(`datacenter ${id} (${name}) worker`, false, `${name} has no worker`, WORKER_REMEDY)] : [];
+function checkWorker(member: Health): Finding[] {
+  const { name, hasWorker } = member;
+  return hasWorker === false ? [finding(`${checkNameOf(member)} worker`, false, `${name} has no worker`, WORKER_REMEDY)] : [];
 }
 
-function checkStalls({ id, name, stalls }: Health): Finding[] {
-  return stalls.map(({ kind, found, remedy }) => finding(`datacenter ${id} (${name}) ${kind}`, false, found, remedy));
+function checkStalls(member: Health): Finding[] {
+  return member.stalls.map(({ kind, found, remedy }) => finding(`${checkNameOf(member)} ${kind}`, false, found, remedy));
 }
 
-/** @param gone the datacenters that have a finding of their own */
-function checkPeers(name: string, { hears, untold }: Health, gone: readonly number[]): Finding[] {
+/** @param excused the datacenters that have a finding of their own, or are not expected to respond */
+function checkPeers(name: string, { hears, untold }: Health, excused: readonly number[]): Finding[] {
   if (hears === null && untold === null) return [];
   const { heard, silent } = hears ?? { heard: [], silent: [] };
   const parts = [
@@ -183,7 +191,7 @@ function checkPeers(name: string, { hears, untold }: Health, gone: readonly numb
   return [
     finding(
       `${name} peers`,
-      untold === null && silent.every((id) => gone.includes(id)),
+      untold === null && silent.every((id) => excused.includes(id)),
       found,
       untold === null
         ? "check that those datacenters run, that they can be reached from there at their peer addresses (`epoxy members`), and that all have the same peer secret, and certificates of one CA. The log there has the reason"

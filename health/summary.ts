@@ -19,11 +19,8 @@ export function summarize(health: readonly Health[]): Summary {
     };
   const members = health.map((member) => ({ ...member, condition: conditionOf(member, health) }));
   const voters = members.filter(({ votes }) => votes);
-  const faults = faultsOf(
-    members,
-    voters.some(({ condition }) => VOTING.includes(condition)),
-  );
   const { writable, text } = effectOnWrites(voters);
+  const faults = faultsOf(members, writable);
   const allReady = voters.length === 1 ? "the only voter is ready" : `all ${voters.length} voters are ready`;
   const cause = faults.length > 0 ? [faults.join(", ")] : writable ? [allReady] : [];
   const state = writable ? (faults.length > 0 ? "degraded" : "healthy") : "unavailable";
@@ -65,26 +62,25 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
 
 function effectOnWrites(voters: readonly Classified[]): Effect {
   const having = (...conditions: readonly Condition[]) => voters.filter(({ condition }) => conditions.includes(condition));
-  const stopped = (remedy: string) => ({ writable: false, text: `writes have stopped: ${remedy}` });
+  const stopped = (advice: string) => ({ writable: false, text: `writes have stopped: ${advice}` });
   const majority = Math.floor(voters.length / 2) + 1;
   const voting = having(...VOTING);
   const unknown = having("unreachable");
   // If no voter has a quorum, those that wait for one will vote as soon as enough others are back.
   const usable = voting.length > 0 ? voting : having("no quorum");
-  const failed = voters.filter((voter) => !usable.includes(voter) && !unknown.includes(voter));
   const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
   if (voters.length === 0) return { writable: false, text: "no voter is known here: choose another datacenter with --api URL" };
   // A voter without a quorum of its own still votes for the peers that reach it.
-  const partitioned = having("no quorum");
-  const reachedBy = ({ hears }: Classified) => partitioned.filter(({ id }) => hears?.heard.includes(id)).length;
-  const stillVoting = Math.max(0, ...voting.map(reachedBy));
+  const reachedBy = ({ hears }: Classified) => having("no quorum").filter(({ id }) => hears?.heard.includes(id));
+  const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);
+  const failed = voters.filter((voter) => ![...usable, ...stillVoting, ...unknown].includes(voter));
+  const remedy = recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);
   // From the minority side of a partition, a working majority looks the same as one that is down.
   const unlessPartition = having("down").length >= majority ? " (if this is a network partition, they may still accept writes)" : "";
-  if (usable.length + stillVoting + unknown.length < majority)
-    return stopped(`${recovery([...failed, ...unknown], majority - usable.length)}${unlessPartition}`);
+  if (usable.length + stillVoting.length + unknown.length < majority) return stopped(`${remedy}${unlessPartition}`);
   if (voting.length === 0) {
     if (usable.length >= majority) return stopped("the voters cannot reach each other, so check the network between them");
-    return { writable: false, text: `${ifDown}writes have stopped: ${recovery([...failed, ...unknown], majority - usable.length)}` };
+    return { writable: false, text: `${ifDown}writes have stopped: ${remedy}` };
   }
   if (voting.every(isFrozen)) return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
   const spare = voting.length - majority;

@@ -3,15 +3,18 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assess } from "../../health/assess.ts";
 
-const ids = [1, 2, 3];
 const settled = { generation: 1, phase: "settled", since: Date.now(), detail: "", workflowUrl: null, replicas: [] };
 
-/** Three voters whose reports have only the fields of the oldest builds, and `changes`. A null report is a datacenter that is down. */
+/** At least three voters whose reports have only the fields of the oldest builds, and `changes`. A null report is a datacenter that is down. */
 function assessed(changes: Record<number, object | null> = {}) {
-  const replicas = ids.map((id) => ({ id, name: `dc-${id}`, status: "active", peerUrl: "http://peer", apiUrl: "http://api" }));
+  const ids = [...new Set([1, 2, 3, ...Object.keys(changes).map(Number)])];
+  const statusOf = (id: number) => changes[id]?.status ?? "active";
+  const replicas = ids.map((id) => ({ id, name: `dc-${id}`, status: statusOf(id), peerUrl: "http://peer", apiUrl: "http://api" }));
   const datacenters = ids.map((id) => {
     if (changes[id] === null) return { id, own: null, error: "connection refused" };
-    const peers = ids.filter((peer) => peer !== id).map((peer) => ({ id: peer, reachable: changes[peer] !== null }));
+    const peers = ids
+      .filter((peer) => peer !== id)
+      .map((peer) => ({ id: peer, reachable: changes[peer] !== null && statusOf(peer) !== "joining" }));
     const reconfiguration = id === 1 ? settled : null;
     return { id, own: { build: "1", status: "active", epoch: 3, problems: [], peers, reconfiguration, ...changes[id] }, error: null };
   });
@@ -49,4 +52,18 @@ test("a missing worker, an outage of Temporal, a wrong clock, a store's warning 
     [{ stuck: [{ instance: "2.7", sinceMs: 10_000 }] }, "instances: log entry 2.7 has been undecided for over 10 s"],
   ])
     assert.deepEqual(problemsOf({ 1: change }), [expected]);
+});
+
+test("a voter that notices a lost quorum before the others is not blamed for it", () => {
+  const { summary, waiting } = assessed({ 1: { problems: ["only 2 of 4 voters can be reached"] }, 3: null, 4: null });
+  assert.deepEqual(summary, { state: "unavailable", text: "dc-3 and dc-4 are down; writes have stopped: start dc-3 or dc-4" });
+  assert.deepEqual(
+    waiting.map(({ check }) => check),
+    ["datacenter 1 (dc-1)"],
+  );
+});
+
+test("a datacenter that is being added need not respond to its peers yet", () => {
+  const joining = { status: "joining", problems: ["this replica is joining"] };
+  assert.deepEqual(problemsOf({ 1: { reconfiguration: { ...settled, phase: "learning" } }, 4: joining }), []);
 });

@@ -6,7 +6,14 @@ import { Clause, Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
 
-export function Findings({ health: { findings, problems } }: { readonly health: Assessment }): JSX.Element {
+export function Findings({ health: { findings, problems, waiting } }: { readonly health: Assessment }): JSX.Element {
+  const rows = [
+    ...problems.map((finding) => ({ ...finding, result: <Badge tone="bad">problem</Badge> })),
+    ...waiting.map((finding) => ({ ...finding, result: <Badge tone="neutral">not ready</Badge> })),
+    ...findings
+      .filter((each) => each.ok && !waiting.includes(each))
+      .map((finding) => ({ ...finding, result: <Badge tone="good">ok</Badge> })),
+  ];
   return (
     <Card title={problems.length === 0 ? "No problems found" : `${plural(problems.length, "problem")} found`}>
       <p class="muted">
@@ -22,12 +29,10 @@ export function Findings({ health: { findings, problems } }: { readonly health: 
           </tr>
         </thead>
         <tbody>
-          {[...problems, ...findings.filter(({ ok }) => ok)].map(({ check, ok, found, fix }, i) => (
+          {rows.map(({ check, result, found, fix }, i) => (
             <tr key={`${i} ${check}`}>
               <th scope="row">{check}</th>
-              <td>
-                <Badge tone={ok ? "good" : "bad"}>{ok ? "ok" : "problem"}</Badge>
-              </td>
+              <td>{result}</td>
               <td>
                 <Clause text={found} />
                 {fix && (
