@@ -1,8 +1,9 @@
 /** The state of one key in the serving datacenter, kept current by a watch, and conditional writes to it. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
 import { type Session, useSession } from "../../core/session.ts";
+import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 
@@ -20,7 +21,6 @@ export type LiveKey = {
    */
   write(base: KeyState, value: WireBytes | null): Promise<KeyState | null>;
 };
-type Attempt = { readonly base: KeyState; readonly value: WireBytes | null; readonly idempotencyKey: string };
 
 /** A key may change thousands of times a second. */
 const RENDER_EVERY_MS = 200;
@@ -31,7 +31,7 @@ export function useKey(key: WireBytes): LiveKey {
   const [state, setState] = useState<KeyState>();
   const newest = useRef<KeyState | undefined>(undefined);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
-  const unsettled = useRef<Attempt | null>(null);
+  const withIdempotencyKey = useIdempotencyKey();
   useEffect(() => () => clearTimeout(timer.current), []);
   const render = (): void => {
     clearTimeout(timer.current);
@@ -57,21 +57,19 @@ export function useKey(key: WireBytes): LiveKey {
     timer.current ??= setTimeout(render, RENDER_EVERY_MS);
   });
   const write: LiveKey["write"] = async (base, value) => {
-    const last = unsettled.current;
-    const isRetry = last !== null && last.base.version === base.version && areSame(last.value, value);
-    const idempotencyKey = isRetry ? last.idempotencyKey : randomKey();
-    unsettled.current = { base, value, idempotencyKey };
-    const options = { idempotencyKey, ...(base.value === null ? { ifAbsent: true } : { ifVersion: base.version }) };
+    const condition = base.value === null ? { ifAbsent: true } : { ifVersion: base.version };
     const lease = value === null ? undefined : base.lease;
     try {
-      const { version } = await (value === null ? client.delete(key, options) : client.put(key, value, { ...options, lease }));
-      unsettled.current = null;
+      const { version } = await withIdempotencyKey([base.version, value], (idempotencyKey) =>
+        value === null
+          ? client.delete(key, { ...condition, idempotencyKey })
+          : client.put(key, value, { ...condition, idempotencyKey, lease }),
+      );
       advance({ value, version, lease });
       render();
       return null;
     } catch (failure) {
       if (!(failure instanceof NothingHappened)) throw failure;
-      unsettled.current = null;
       if (failure.code !== "preconditionFailed" && failure.code !== "leaseNotFound") throw failure;
       // The response has the other value, but not its lease.
       const current = await refresh();
@@ -91,9 +89,4 @@ async function readLocal(client: Session["client"], key: WireBytes, signal: Abor
     if (typeof version !== "number") throw error;
     return { value: null, version };
   }
-}
-
-/** Not `crypto.randomUUID`, which exists only over HTTPS and on localhost. */
-function randomKey(): string {
-  return `console-${crypto.getRandomValues(new Uint32Array(4)).join("-")}`;
 }
