@@ -1,4 +1,4 @@
-/** Numbers as the console shows them. */
+/** Numbers and times as the console shows them. */
 
 export function formatCount(count: number): string {
   return count.toLocaleString("en-US", { maximumFractionDigits: count < 10 ? 1 : 0 });
@@ -21,4 +21,20 @@ export function formatDuration(ms: number): string {
   if (seconds < 60) return `${seconds} s`;
   const minutes = Math.floor(seconds / 60);
   return minutes < 60 ? `${minutes} min ${seconds % 60} s` : `${Math.floor(minutes / 60)} h ${minutes % 60} min`;
+}
+
+/** "14:05:09", in the browser's time zone. */
+export function formatTime(wallMs: number): string {
+  const date = new Date(wallMs);
+  return [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
+}
+
+/** "2026-03-01 14:05:09", in the browser's time zone. */
+export function formatDateTime(wallMs: number): string {
+  const date = new Date(wallMs);
+  return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${formatTime(wallMs)}`;
+}
+
+function twoDigits(number: number): string {
+  return String(number).padStart(2, "0");
 }

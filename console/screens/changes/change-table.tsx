@@ -1,14 +1,13 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { labelOf } from "../../core/bytes.ts";
+import { formatTime } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { KeyLink } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
 import type { ChangeRow, Row } from "./feed.ts";
 
 type Undeleting = { onUndelete(row: ChangeRow): void };
-
-const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 
 export function ChangeTable({ rows, onUndelete }: Undeleting & { readonly rows: readonly Row[] }): JSX.Element {
   return (
@@ -37,7 +36,7 @@ function TableRow({ row, onUndelete }: Undeleting & { readonly row: Row }): JSX.
   return useMemo(
     () => (
       <tr>
-        <td class="muted">{time.format(row.atMs)}</td>
+        <td class="muted">{formatTime(row.atMs)}</td>
         <td>
           <Badge tone={row.kind === "gap" ? "warning" : row.kind === "put" ? "neutral" : "bad"}>{row.kind}</Badge>
         </td>

@@ -3,7 +3,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { ChangeResponse } from "../../../epoxy-client/src/client.ts";
 import type { ReconfigurationView } from "../../../server/http/app-deps.ts";
-import { formatCount, formatDuration } from "../../core/format.ts";
+import { formatCount, formatDateTime, formatDuration } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
@@ -59,7 +59,7 @@ export function ChangeCard({ datacenters, accepted, onAccepted }: Props): JSX.El
       {change !== null && (
         <p class="muted" role="status">
           {isPending ? "The coordinator has accepted the request." : isRunning ? "A change is in progress." : "No change is in progress."}{" "}
-          {!isPending && `${isRunning ? "It began" : "The members have been settled since"} ${new Date(change.since).toLocaleString()}.`}
+          {!isPending && `${isRunning ? "It began at" : "The members have been settled since"} ${formatDateTime(change.since)}.`}
         </p>
       )}
       {isRunning && <Steps phase={change.phase === "settled" ? "checking" : change.phase} />}

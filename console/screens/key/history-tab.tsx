@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import type { HistoryPage, PastVersion } from "../../../server/console/key-history.ts";
-import { formatBytes } from "../../core/format.ts";
+import { formatBytes, formatDateTime } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
@@ -110,7 +110,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
       <tbody>
         {rows.map((row) => (
           <tr key={`${row.position} ${row.version}`}>
-            <th scope="row">
+            <th scope="row" data-label="Version">
               {row.version} {row.version === current && <Badge tone="good">Current</Badge>}
             </th>
             <td class="wraps">{row.value === null ? <Badge tone="bad">Deleted</Badge> : <Preview {...row} />}</td>
@@ -118,7 +118,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
               {row.valueBytes === null ? "–" : formatBytes(row.valueBytes)}
             </td>
             <td data-label="Origin">{row.origin ?? unknown}</td>
-            <td data-label="Time">{row.atMs === null ? unknown : new Date(row.atMs).toLocaleString()}</td>
+            <td data-label="Time">{row.atMs === null ? unknown : formatDateTime(row.atMs)}</td>
             <td>
               {row.value !== null && button(row, "View")}{" "}
               {row.value !== null && mayRestore && row.version !== current && button(row, "Restore")}

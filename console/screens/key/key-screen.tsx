@@ -7,6 +7,7 @@ import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
+import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
 import { Badge, ErrorNotice } from "../../ui/notice.tsx";
 import { CurlDialog } from "./curl-dialog.tsx";
@@ -67,7 +68,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
   );
   return (
     <>
-      <Breadcrumbs name={name} />
+      <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/[^/]+$/, ""))} isCurrent={false} />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
       <ErrorNotice error={live.error ?? live.watch.error} />
       {state === undefined && live.error === null && <Empty>Loading…</Empty>}
@@ -95,25 +96,6 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
         </>
       )}
     </>
-  );
-}
-
-function Breadcrumbs({ name }: { readonly name: WireBytes }): JSX.Element {
-  const { may } = useSession();
-  const binary = binaryOf(name);
-  const folders = [...binary.matchAll(/[^/]*\//g)].map(({ 0: folder, index }) => ({
-    label: labelOf(fromBinary(folder), 40),
-    prefix: fromBinary(binary.slice(0, index + folder.length)),
-  }));
-  return (
-    <nav class="key-breadcrumbs" aria-label="Folders">
-      <a href={hrefOf("keys")}>All keys</a>
-      {folders.map(({ label, prefix }) => (
-        <span key={binaryOf(prefix)} class="bytes">
-          {may("read", prefix) ? <a href={hrefOf("keys", { prefix })}>{label}</a> : label}
-        </span>
-      ))}
-    </nav>
   );
 }
 

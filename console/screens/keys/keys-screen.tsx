@@ -2,9 +2,10 @@ import "./keys.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
-import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
+import { binaryOf } from "../../core/bytes.ts";
 import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
+import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { PageHeader } from "../../ui/layout.tsx";
 import { Notice } from "../../ui/notice.tsx";
 import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
@@ -67,40 +68,13 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
       {result !== null && <Notice tone="good">{result}</Notice>}
       <div class="card">
         <div class="card-header">
-          <Breadcrumbs prefix={prefix} />
+          <Breadcrumbs prefix={prefix} isCurrent />
           <SearchForm key={binaryOf(prefix)} prefix={prefix} search={place.search} />
         </div>
         <Listing key={JSON.stringify([place, actionsDone])} place={place} trail={trail} />
       </div>
       {Shown !== null && <Shown key={binaryOf(prefix)} prefix={prefix} onClose={() => setDialog(null)} onDone={finish} />}
     </>
-  );
-}
-
-function Breadcrumbs({ prefix }: { readonly prefix: WireBytes }): JSX.Element {
-  const { may } = useSession();
-  const parts = binaryOf(prefix).match(/[^/]*\/|[^/]+/g) ?? [];
-  return (
-    <nav class="breadcrumbs" aria-label="Folders">
-      <a href={hrefOf("keys")} aria-current={parts.length === 0 ? "page" : undefined}>
-        All keys
-      </a>
-      {parts.map((part, i) => {
-        const path = fromBinary(parts.slice(0, i + 1).join(""));
-        const label = labelOf(fromBinary(part), 60);
-        return (
-          <span key={binaryOf(path)}>
-            {may("read", path) ? (
-              <a class="bytes" href={hrefOf("keys", { prefix: path })} aria-current={i === parts.length - 1 ? "page" : undefined}>
-                {label}
-              </a>
-            ) : (
-              <span class="bytes muted">{label}</span>
-            )}
-          </span>
-        );
-      })}
-    </nav>
   );
 }
 

@@ -3,6 +3,7 @@ import "uplot/dist/uPlot.min.css";
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
+import { formatTime } from "../../core/format.ts";
 import { GAP_MS, type Sample } from "../../core/traffic.ts";
 
 type Line = { readonly label: string; valueIn(sample: Sample): number | null };
@@ -76,7 +77,7 @@ function optionsOf(element: HTMLElement, { lines, format, isFilled = false }: Pr
   const style = getComputedStyle(element);
   const axis = { stroke: () => style.color, font: `11px ${style.fontFamily}`, ticks: { show: false } };
   const colorOf = (line: number) => getComputedStyle(element.querySelectorAll(".swatch")[line] ?? element).color;
-  const time = (seconds: number) => new Date(seconds * 1_000).toLocaleTimeString("en-GB");
+  const time = (seconds: number) => formatTime(seconds * 1_000);
   return {
     width: element.clientWidth,
     height: HEIGHT,
