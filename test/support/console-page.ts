@@ -1,15 +1,22 @@
 /** The console in Chromium. Tests find elements as a user does, by role and name. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { after } from "node:test";
+import axe from "axe-core";
 import type { Browser } from "puppeteer-core";
 import { hangTimeoutMs } from "./api.ts";
 import { openPage, startBrowser } from "./browser.ts";
 
-const axeSource = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 375, height: 740 };
+
+/** Runs in the page, so that the dialog cannot close between the check and the click. */
+const retryAfterError = `() => {
+  const dialog = document.querySelector("dialog");
+  if (!dialog?.querySelector("[role=alert]") && !dialog?.innerText.includes("The outcome is unknown")) return false;
+  globalThis.hasRetried = true;
+  dialog.querySelector("form > .actions:last-child > button + button:last-child")?.click();
+  return false;
+}`;
 
 let browser: Promise<Browser> | null = null;
 after(async () => (await browser)?.close());
@@ -40,6 +47,17 @@ export async function openConsole(t: { after(run: () => unknown): void }, apiUrl
       await element.focus();
       await page.keyboard.press("Enter");
     },
+    /**
+     * Presses the button that confirms a dialog, and waits for `text`, or else for the dialog to close. On a stalled machine the request may
+     * be refused or have an unknown outcome, and a user would then press it again. Returns whether that was necessary.
+     */
+    async confirm(name: string, text?: string): Promise<boolean> {
+      await page.evaluate("globalThis.hasRetried = false");
+      await self.press(name);
+      const isDone = text === undefined ? `document.querySelector("dialog") === null` : hasText(text, "body");
+      await shown.until(text ?? `${name} succeeds`, `${isDone} || (${retryAfterError})()`);
+      return page.evaluate("hasRetried");
+    },
     async fill(name: string, text: string, role = "textbox") {
       await page.bringToFront();
       await find(role, name).fill(text);
@@ -55,7 +73,7 @@ export async function openConsole(t: { after(run: () => unknown): void }, apiUrl
     /** Checks accessibility and overflow on a desktop, and on a phone in dark mode. Keeps both screenshots in test/screenshots/. */
     async checkLooks(name: string) {
       await page.bringToFront();
-      await page.evaluate(`globalThis.axe || (() => { ${axeSource} })()`);
+      await page.evaluate(`globalThis.axe || (() => { ${axe.source} })()`);
       for (const [suffix, viewport, scheme] of [
         ["-phone-dark", PHONE, "dark"],
         ["", DESKTOP, "light"],

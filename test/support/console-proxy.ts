@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 type Handling = "forward" | "hold" | "loseResponse" | { readonly url: string };
 
 export async function startProxy(t: { after(run: () => unknown): void }, target: string) {
-  const seen = { strayPaths: [] as string[], requests: [] as string[], streams: 0 };
+  const seen = { strayPaths: [] as string[], requests: [] as string[], idempotencyKeys: new Set(), streams: 0 };
   const faults = { handle: (_method: string, _url: string): Handling => "forward" };
   const streams = new Set<ServerResponse>();
   const server = createServer((incoming, outgoing) => {
@@ -18,6 +18,7 @@ export async function startProxy(t: { after(run: () => unknown): void }, target:
     }
     const url = path.slice("/epoxy".length);
     seen.requests.push(`${method} ${url}`);
+    if ("idempotency-key" in headers) seen.idempotencyKeys.add(headers["idempotency-key"]);
     const handling = faults.handle(method, url);
     if (handling === "hold") return;
     if (url.startsWith("/v1/watch")) seen.streams = streams.add(outgoing).size;

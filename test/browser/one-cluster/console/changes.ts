@@ -31,8 +31,7 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await shown.sees("4 events");
     await shown.press("Undelete feed/large");
     await shown.checkLooks("changes-undelete");
-    await shown.press("Undelete");
-    await shown.sees("Restored feed/large");
+    await shown.confirm("Undelete", "Restored feed/large");
     assert.ok((await client.get("feed/large")).value === large);
     await shown.sees("5 events");
 
@@ -43,8 +42,7 @@ describe("the console's changes", { skip: noBrowser }, () => {
     await shown.sees("2 more since the pause");
     await shown.seesNo("blue");
     await shown.press("Undelete feed/theme");
-    await shown.press("Undelete");
-    await shown.sees("The key has changed since this delete");
+    await shown.confirm("Undelete", "The key has changed since this delete");
     assert.equal(await client.get("feed/theme"), null);
     await shown.press("Cancel");
     await shown.press("Resume");

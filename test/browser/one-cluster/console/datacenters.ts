@@ -107,13 +107,13 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await checkUntil(shown);
     lima.signal("SIGSTOP", "server");
     t.after(() => lima.signal("SIGCONT", "server"));
-    await shown.press("Add");
+    await shown.confirm("Add");
     await shown.sees("lima: health check");
     await shown.sees("once this is corrected");
     await shown.press("Cancel the change");
     await shown.sees("Let it continue");
     await shown.checkLooks("datacenters-cancel");
-    await shown.press("Cancel the change");
+    await shown.confirm("Cancel the change");
     await seesSettled(shown, 3);
     assert.deepEqual(await names(), ["dc-1", "dc-2", "dc-3"]);
   });
@@ -126,7 +126,7 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await shown.sees("4 of 4 voters available", "dialog");
     await shown.checkLooks("datacenters-add");
     lima.signal("SIGSTOP", "worker");
-    await shown.press("Add");
+    await shown.confirm("Add");
     await shown.sees("lima has no worker", ".change-progress");
     await shown.sees("Transfer the snapshot", "[aria-current=step]");
     await shown.checkLooks("datacenters-stalled");
@@ -167,12 +167,7 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await shown.press("Rejoin lima");
     await checkUntil(shown);
     await shown.checkLooks("datacenters-rejoin");
-    // The server checks the datacenter again, and changes nothing if that check times out.
-    await eventually("the rejoin is accepted", hangTimeoutMs, async () => {
-      await shown.press("Rejoin");
-      await shown.until("a response", `document.querySelector("dialog .primary")?.disabled !== true`);
-      return (await shown.page.$("dialog [role=alert]")) === null;
-    });
+    await shown.confirm("Rejoin");
     await seesSettled(shown, 4);
     assert.deepEqual(
       (await members()).slice(3).map(({ id, name }) => [id, name]),
@@ -188,7 +183,7 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await shown.sees("3 of 3 voters available", "dialog");
     assert.equal(await shown.page.$eval("dialog [type=submit]", (button) => button.disabled), true);
     await shown.fill("Type lima to confirm", "lima");
-    await shown.press("Remove lima");
+    await shown.confirm("Remove lima");
     await seesSettled(shown, 3);
     assert.deepEqual(await names(), ["dc-1", "dc-2", "dc-3"]);
   });
@@ -207,7 +202,7 @@ describe("the console's datacenters", { skip: noBrowser }, () => {
     await enter(shown, "lima", lima.peerUrl);
     await checkUntil(shown);
     await shown.sees("Tolerates 1 failure", "dialog");
-    await shown.press("Replace");
+    await shown.confirm("Replace");
     await seesSettled(shown, 3);
     assert.deepEqual(await names(), ["dc-1", "dc-2", "lima"]);
     shown.assertNoComplaints();

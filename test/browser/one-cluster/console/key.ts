@@ -1,27 +1,21 @@
 /** The screen of one key. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, request } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { percentEncode } from "../../../../epoxy-client/src/bytes.ts";
-import { createClient } from "../../../../epoxy-client/src/client.ts";
 import { Secret } from "../../../../server/access/secret.ts";
-import { hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
+import { clientAt } from "../../../support/console-client.ts";
 import { type ConsolePage, openConsole } from "../../../support/console-page.ts";
+import { startProxy } from "../../../support/console-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
 const hashOf = (key, tab = "") => `#/key?key=${percentEncode(key, "key")}&tab=${tab}`;
 
-function clientOf(t, url = cluster.api(1).url, token = null) {
-  const client = createClient({ endpoints: [url], token, timeoutMs: hangTimeoutMs });
-  t.after(() => client.close());
-  return client;
-}
+const clientOf = (t, datacenter = 1) => clientAt(t, cluster.api(datacenter).url);
 
 /** Types at the end of the editor's text. */
 async function append({ page }: ConsolePage, text: string) {
@@ -36,41 +30,10 @@ async function append({ page }: ConsolePage, text: string) {
 const editorHas = (shown: ConsolePage, text: string, within = "main") =>
   shown.until(text, `document.querySelector("${within} .editor")?.shadowRoot?.textContent.includes(${JSON.stringify(text)})`);
 
-/** Confirms a write. On a stalled machine it may be refused or have an unknown outcome, and a user would then retry. */
-async function confirm(shown: ConsolePage, button: string) {
-  for (let name = button, refusals = 0; name !== ""; ) {
-    await shown.press(name);
-    await shown.seesNo("Writing…", "dialog");
-    const refusal = await shown.page.evaluate(`document.querySelector("dialog [role=alert]")?.textContent`);
-    if (refusal !== undefined) assert.ok(++refusals < 20, refusal);
-    name = (await shown.buttons()).includes("Retry") ? "Retry" : refusal === undefined ? "" : button;
-  }
-}
-
 async function save(shown: ConsolePage) {
   await shown.press("Review and save");
-  await confirm(shown, "Save");
+  await shown.confirm("Save");
   await shown.seesNo("Review and save");
-}
-
-/** Forwards all requests. While `isLosing`, it drops the responses to writes after the server has sent them. */
-async function startLossyProxy(t, target: string) {
-  const state = { isLosing: true, idempotencyKeys: new Set() };
-  const server = createServer((incoming, outgoing) => {
-    const { method, headers, url } = incoming;
-    const idempotencyKey = headers["idempotency-key"];
-    if (idempotencyKey !== undefined) state.idempotencyKeys.add(idempotencyKey);
-    const forwarded = request(target + url, { method, headers }, (response) => {
-      if (state.isLosing && idempotencyKey !== undefined) return void outgoing.destroy();
-      outgoing.writeHead(response.statusCode, response.headers).flushHeaders();
-      response.pipe(outgoing);
-    });
-    incoming.pipe(forwarded.on("error", () => outgoing.destroy()));
-    outgoing.on("close", () => forwarded.destroy());
-  }).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  t.after(() => server.close().closeAllConnections());
-  return { url: `http://127.0.0.1:${server.address().port}`, state };
 }
 
 describe("editing a key in the console", { skip: noBrowser }, () => {
@@ -98,13 +61,12 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await editorHas(second, "second");
     await second.checkLooks("key-editor");
     await second.press("Review and save");
-    await confirm(second, "Save");
-    await second.sees("Conflict.");
+    await second.confirm("Save", "Conflict.");
     await second.page.keyboard.press("Enter");
     for (const text of ["} first", "second"]) await editorHas(second, text, "dialog");
     await second.checkLooks("key-conflict");
     assert.equal((await client.get(key)).version, 2);
-    await confirm(second, "Overwrite version 2");
+    await second.confirm("Overwrite version 2");
     await second.seesNo("Review and save");
     assert.match((await client.get(key)).value, /^\{\n {2}"id": 12345678901234567890,.*\n\}\nsecond$/s);
   });
@@ -112,7 +74,8 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
   test("a lost response is an unknown outcome, and the retry writes no second version", async (t) => {
     const [client, key] = [clientOf(t), "key-screen/lost"];
     await client.put(key, "a");
-    const { url, state } = await startLossyProxy(t, cluster.api(1).url);
+    const { url, seen, faults } = await startProxy(t, cluster.api(1).url);
+    faults.handle = (method) => (method === "GET" ? "forward" : "loseResponse");
     const shown = await openConsole(t, url, hashOf(key));
     await shown.press("Edit");
     await append(shown, "b");
@@ -124,10 +87,14 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await shown.press("Review and save");
     await shown.press("Save");
     await shown.sees("The outcome is unknown");
-    state.isLosing = false;
-    await confirm(shown, "Retry");
+    // A retry that is refused must not discard the idempotency key of the attempts before it.
+    faults.handle = (method, path) => (method === "GET" ? "forward" : { url: `${path}?refused` });
+    await shown.press("Retry");
+    await shown.sees("refused", "dialog [role=alert]");
+    faults.handle = () => "forward";
+    await shown.confirm("Save");
     await shown.seesNo("Review and save");
-    assert.deepEqual([await client.get(key), state.idempotencyKeys.size], [{ key, value: "ab", version: 2 }, 1]);
+    assert.deepEqual([await client.get(key), seen.idempotencyKeys.size], [{ key, value: "ab", version: 2 }, 1]);
   });
 
   test("markup, control characters and a megabyte stay text, and an edit keeps all other bytes and the lease", async (t) => {
@@ -188,13 +155,13 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     const [client, key, long] = [clientOf(t), "key-screen/theme", `${"light ".repeat(100)}end`];
     await client.put(key, long);
     await client.put(`${key}/below`, "");
-    await clientOf(t, cluster.api(2).url).put(key, "dark");
+    await clientOf(t, 2).put(key, "dark");
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key));
     await shown.sees("dark", "main pre");
     await shown.press("Delete");
     await shown.sees("This deletes version 2");
     await shown.checkLooks("key-delete");
-    await confirm(shown, "Delete");
+    await shown.confirm("Delete");
     await shown.sees("There is a folder with this name");
     await shown.checkLooks("key-deleted");
     await shown.press("Restore an earlier value", "link");
@@ -204,7 +171,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     await shown.press("Close");
     await shown.press("Restore version 1");
     await editorHas(shown, "light end", "dialog");
-    await confirm(shown, "Restore");
+    await shown.confirm("Restore");
     await shown.sees("4 Current");
     assert.equal((await client.get(key)).value, long);
     await shown.sees("dc-2", "main tbody");
@@ -235,7 +202,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
       cluster.resume(3, "server");
     }
     await allHaveIt();
-    await clientOf(t, cluster.api(3).url).get(key);
+    await clientOf(t, 3).get(key);
   });
 
   test("a read token for a prefix gets every view and the curl command, but no action", async (t) => {
@@ -245,7 +212,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
       { scope: "read", prefix: "team/a/", token: new Secret(token) },
     ];
     const { places } = await servedCluster(t, { tokens });
-    for (const [i, { apiUrl }] of places.entries()) await clientOf(t, apiUrl, adminToken).put(key, `808${i}`);
+    for (const [i, { apiUrl }] of places.entries()) await clientAt(t, apiUrl, adminToken).put(key, `808${i}`);
     const shown = await openConsole(t, places[0].apiUrl, hashOf(key), { token });
     await shown.sees("8082");
     await shown.press("Hex", "link");
@@ -273,7 +240,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
   test("the dependency graph links to its instances", async (t) => {
     const key = "key-screen/contended";
     let instance = "";
-    for (const datacenter of [1, 2, 1, 3, 1]) ({ instance } = await clientOf(t, cluster.api(datacenter).url).put(key, "x"));
+    for (const datacenter of [1, 2, 1, 3, 1]) ({ instance } = await clientOf(t, datacenter).put(key, "x"));
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "dependencies"));
     await shown.page.waitForSelector(`.key-graph a[href="#/diagnostics?instance=${instance}"]`);
     await shown.page.waitForSelector(".key-graph .edge");

@@ -16,6 +16,11 @@ import { cluster } from "../cluster.ts";
 
 const namesIn = ({ page }: ConsolePage) => page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));
 
+/** For an action that is not atomic. A second attempt counts only the keys that the first one left. */
+async function confirmCounting(shown: ConsolePage, button: string, result: string): Promise<void> {
+  if (!(await shown.confirm(button))) await shown.sees(result);
+}
+
 function folderFor(t): string {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-console-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
@@ -73,8 +78,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.press("Create key");
     await shown.fill("Key", "create/taken");
     await shown.fill("Value", "new");
-    await shown.press("Create");
-    await shown.sees("exists already");
+    await shown.confirm("Create", "exists already");
     await shown.checkLooks("keys-create");
     assert.equal((await client.get("create/taken")).value, "old");
     faults.handle = (method) => (method === "GET" ? "forward" : "loseResponse");
@@ -82,8 +86,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.press("Create");
     await shown.sees("The outcome is unknown");
     faults.handle = () => "forward";
-    await shown.press("Create");
-    await shown.sees("Created create/fresh");
+    await shown.confirm("Create", "Created create/fresh");
     await shown.sees("fresh", ".key-table");
     assert.equal((await client.get("create/fresh")).value, "new");
   });
@@ -104,8 +107,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await (await shown.page.createCDPSession()).send("Browser.setDownloadBehavior", { behavior: "allow", downloadPath: folder });
     await shown.press("Export");
     await shown.checkLooks("keys-export");
-    await shown.press("Download");
-    await shown.sees("Exported 1,102 keys");
+    await shown.confirm("Download", "Exported 1,102 keys");
     const file = join(folder, "epoxy-move.jsonl");
     await eventually("the download", hangTimeoutMs, () => existsSync(file) && readFileSync(file, "utf8").split("\n").length === 1_103);
     const lines = ['{"key":"move/bytes","value":{"base64":"/wA="}}', '{"key":"move/control","value":"\\u007f\\n"}'];
@@ -117,15 +119,13 @@ describe("the console's keys", { skip: noBrowser }, () => {
     assert.equal(await shown.page.$eval("dialog [type=submit]", (button) => button.disabled), true);
     await shown.checkLooks("keys-delete");
     await shown.fill("Type the prefix to confirm", "move/");
-    await shown.press("Delete");
-    await shown.sees("Deleted 1,102 keys");
+    await confirmCounting(shown, "Delete", "Deleted 1,102 keys");
     await shown.sees("There are no keys here");
     assert.deepEqual([await all(), (await client.get("moved")).value], [[], "v"]);
 
     await shown.press("Import");
     await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
-    await shown.press("Import 1,102 keys");
-    await shown.sees("Imported 1,102 keys.");
+    await confirmCounting(shown, "Import 1,102 keys", "Imported 1,102 keys.");
     assert.deepEqual(await all(), before);
     shown.assertNoComplaints();
   });
@@ -157,15 +157,13 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await choose("consul.json.gz", content);
     await shown.sees("The flags of 2 keys are not kept");
     await shown.checkLooks("keys-import");
-    await shown.press("Import 2 keys");
-    await shown.sees("Imported 1 key. Left 1 existing key unchanged.");
+    await confirmCounting(shown, "Import 2 keys", "Imported 1 key. Left 1 existing key unchanged.");
     const values = async () => (await client.list({ prefix: "import/", read: "linearizable" })).entries.map(({ value }) => value);
     assert.deepEqual(await values(), ["old", "new"]);
     await shown.press("Import");
     await choose("consul.json.gz", content);
     await shown.find("checkbox", "Overwrite keys that exist").click();
-    await shown.press("Import 2 keys");
-    await shown.sees("Imported 2 keys.");
+    await shown.confirm("Import 2 keys", "Imported 2 keys.");
     assert.deepEqual(await values(), ["new", "new"]);
   });
 

@@ -1,10 +1,9 @@
 /** The console's screen for leases and locks. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { createClient } from "../../../../epoxy-client/src/client.ts";
 import { Secret } from "../../../../server/access/secret.ts";
-import { hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
+import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
@@ -12,16 +11,10 @@ import { cluster } from "../cluster.ts";
 /** Long enough that no stall of the machine ends a lease. */
 const ttlMs = 600_000;
 
-function clientOf(t, url: string, token: string | null = null) {
-  const client = createClient({ endpoints: [url], token, timeoutMs: hangTimeoutMs });
-  t.after(() => client.close());
-  return client;
-}
-
 describe("the console's leases and locks", { skip: noBrowser }, () => {
   test("a lock shows its holder, fencing token and waiter, and revoking the holder's lease serves the waiter", async (t) => {
     const { url } = cluster.api(1);
-    const client = clientOf(t, url);
+    const client = clientAt(t, url);
     const name = "leases/<b>report</b>";
     const holder = await client.elect(name, "paris", { ttlMs, ordered: true });
     const waiting = client.elect(name, "<i>tokyo</i>", { ttlMs, ordered: true });
@@ -39,8 +32,7 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     await shown.press("Revoke");
     await shown.sees(`${name}/.lock/queue/`, "dialog");
     await shown.checkLooks("lease-revoke");
-    await shown.press("Revoke the lease");
-    await shown.sees("The lease was revoked");
+    await shown.confirm("Revoke the lease", "The lease was revoked");
     const next = await waiting;
     await shown.page.reload();
     await shown.sees("has expired, was revoked");
@@ -51,7 +43,7 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
 
   test("a semaphore shows its slots and its newest fencing token", async (t) => {
     const { url } = cluster.api(1);
-    const client = clientOf(t, url);
+    const client = clientAt(t, url);
     const hold = (owner: string, work) => client.lock("leases/pool", { ttlMs, limit: 3, owner }, work);
     await hold("paris", () =>
       hold("tokyo", async ({ token }) => {
@@ -70,7 +62,7 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
       { scope: "read", token: new Secret(token) },
     ];
     const { places } = await servedCluster(t, { tokens });
-    const client = clientOf(t, places[0].apiUrl, adminToken);
+    const client = clientAt(t, places[0].apiUrl, adminToken);
     const shown = await openConsole(t, places[0].apiUrl, "#/leases", { token });
     await shown.sees("There are no leases");
     const ids = (await Promise.all(Array.from({ length: 21 }, () => client.lease({ ttlMs })))).map(({ id }) => id).sort();
