@@ -86,6 +86,7 @@ export async function runRound(
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),
     boundedReads,
+    ...stack.actors,
   };
   const stop = new AbortController();
   const running = Object.entries(actors).map(([name, actor]) => {

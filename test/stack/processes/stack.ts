@@ -1,9 +1,7 @@
 /** Real processes as a `Stack`: servers, workers, Temporal, and Redis or PostgreSQL with the files of deploy/. */
-import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl } from "../../../cli/dev/layout.ts";
-import { exit } from "../../../cli/exit.ts";
 import { assembleClient } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Agent } from "../../../epoxy-client/src/http.ts";
@@ -14,10 +12,12 @@ import { eventually } from "../../support/api.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
+import { consoleViews } from "./console-views.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
-import { epoxy } from "./epoxy.ts";
+import { importer } from "./imports.ts";
 import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
 import { checkStores } from "./stores.ts";
+import { watchHandler } from "./watch-handler.ts";
 
 /** Guards against a hang only. */
 const READY_MS = 180_000;
@@ -52,20 +52,8 @@ export function createProcessStack(
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) =>
       assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
-    async importKeys(_client, entries) {
-      const file = join(cluster.folder, "import.jsonl");
-      writeFileSync(file, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
-      const isDone = await epoxy(...urls.flatMap((url) => ["--api", url]), "import", file).then(
-        () => true,
-        (error: { code?: unknown }) => {
-          // No fault causes a usage error.
-          if (error.code === exit.usage) throw error;
-          return false;
-        },
-      );
-      report.count(isDone ? "import: ok" : "import: failed");
-      return isDone;
-    },
+    importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
+    actors: { consoleViews, watchHandler: watchHandler(urls, cluster.folder) },
     async pause(datacenter, ms) {
       const servers = someServers(datacenter);
       cluster.pause(datacenter, servers);
