@@ -1,5 +1,5 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/client.ts";
+import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { RequestError } from "../../../epoxy-client/src/errors.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 import { Feed, type Row } from "./feed.ts";
@@ -23,9 +23,10 @@ export function useFeed(
   const feed = useMemo(() => new Feed(), []);
   const [count, setCount] = useState(0);
   const [hasPrevious, setHasPrevious] = useState(true);
-  const watch = useWatch({ prefix, previous: hasPrevious }, (event) => {
+  const add = (event: WatchEvent): void => {
     if (!onlyDeletes || event.event !== "put") feed.add(event, Date.now());
-  });
+  };
+  const watch = useWatch({ prefix, previous: hasPrevious }, add, { whileHidden: true });
   // The refusal has no code of its own, and a token for some keys gets no overview with the format.
   const isFormatTooOld = watch.error instanceof RequestError && /previous values need format/.test(watch.error.message);
   useEffect(() => {

@@ -78,6 +78,33 @@ describe("the console's changes", { skip: noBrowser }, () => {
     }
   });
 
+  test("hidden tabs and pages that were left hold no stream, so they cannot use up the browser's six connections", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    const { url, seen } = await startProxy(t, cluster.api(1).url);
+    const streamsAre = (count: number) => eventually(`${count} streams`, hangTimeoutMs, () => seen.streams === count);
+    const key = await openConsole(t, url, "#/key?key=hidden/key");
+    await key.sees("Live");
+    const feed = await openConsole(t, url, "#/changes?prefix=hidden/");
+    await feed.sees("Live", "main .card");
+    await streamsAre(1);
+    await client.put("hidden/key", "while the key was hidden");
+    await key.page.bringToFront();
+    await key.sees("while the key was hidden");
+    await client.put("hidden/key", "while the feed was hidden");
+    await key.sees("while the feed was hidden");
+    await key.page.close();
+    await feed.page.bringToFront();
+    await feed.sees("2 events");
+
+    await feed.page.goto("about:blank");
+    await streamsAre(0);
+    await feed.page.goBack();
+    await streamsAre(1);
+    await feed.sees("Live", "main .card");
+    await client.put("hidden/key", "after the return");
+    await feed.sees("after the return");
+  });
+
   for (const [name, newestFormat, scope, previous] of [
     ["a read token cannot undelete", undefined, "read", "old value"],
     ["a cluster without previous values has a feed too", 2, "write", "not known"],
