@@ -36,7 +36,8 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
 }
 
 /** The summary covers only what affects reads and writes. */
-function whatIsWrong({ summary, problems: [first], cluster }: Assessment): string {
+function whatIsWrong({ summary, problems: [first], cluster, members }: Assessment): string {
   if (summary.state !== "healthy" || first === undefined) return summary.text;
-  return first.check === "reconfiguration" ? describeChange(cluster) : `${first.check}: ${first.found}`;
+  if (first.check === "reconfiguration") return describeChange(cluster);
+  return members.some(({ name }) => first.found.startsWith(`${name} `)) ? first.found : `${first.check}: ${first.found}`;
 }

@@ -19,7 +19,7 @@ export function ErrorNotice({ error }: { readonly error: unknown }): JSX.Element
   if (!(error instanceof OutcomeUnknown)) return <Notice tone="bad">{sentenceOf(messageOf(error))}</Notice>;
   return (
     <Notice tone="warning">
-      <strong>The outcome is unknown.</strong> The change may have been applied, or may still be. {sentenceOf(error.message)}
+      <strong>The outcome is unknown.</strong> The change may have been applied, or may still be. {sentenceOf(messageOf(error))}
     </Notice>
   );
 }
@@ -29,13 +29,13 @@ export function Badge({ tone, children }: { readonly tone: Tone; readonly childr
   return <span class={`badge ${tone}`}>{children}</span>;
 }
 
-/** The client's remedies for another cluster and for a refused token are meant for programs, so they are replaced. */
+/** The client's remedies for another cluster, a refused token and a wrong URL scheme are meant for programs, so they are not shown. */
 export function messageOf(error: unknown): string {
   if (error instanceof NothingHappened && error.code === otherClusterCode)
     return "this server now belongs to another cluster, which may have been restored from a backup: reload the page to use it";
   if (error instanceof NothingHappened && error.status === 401)
     return "this server no longer accepts this tab's token: reload the page to sign in again";
-  return error instanceof Error ? error.message : String(error);
+  return error instanceof Error ? error.message.replace(/\. If the server uses TLS.*$/, "") : String(error);
 }
 
 /** The server's messages are clauses. The first word keeps its case unless it is a plain word, since it may be a datacenter's name. */

@@ -3,7 +3,7 @@ import { hash } from "node:crypto";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { type Others, UNKNOWN_PATH } from "./others.ts";
+import { type Others, UNKNOWN_PATH, whyNot } from "./others.ts";
 import { previewOf, type ValuePreview } from "./value-preview.ts";
 
 /** `sha256` is of the whole value, so that copies can be compared without sending them. */
@@ -29,10 +29,10 @@ export function keyEverywhere(deps: Deps, others: Pick<Others, "keyAt">, key: Ke
         if (typeof copy.version !== "number") throw new Error(`${member.peerUrl} sent a response that is not Epoxy's`);
         return { ...place, status: "read", copy };
       } catch (error) {
-        const { code, status, message } = error as { readonly code?: string; readonly status?: number; readonly message?: string };
+        const { code, status } = error as { readonly code?: string; readonly status?: number };
         const hasResponded = place.isServing || status !== undefined;
         const failure = code === UNKNOWN_PATH ? "olderBuild" : hasResponded ? "refused" : "unreachable";
-        return { ...place, status: failure, message: message || String(code) };
+        return { ...place, status: failure, message: whyNot(error) };
       }
     }),
   );

@@ -180,6 +180,13 @@ export function createOthers(deps: Deps): Others {
   };
 }
 
+/** Why a query failed. When all addresses of a host fail, Node's error has a code but no message. */
+export function whyNot(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  if (error.name === "TimeoutError") return "the request timed out";
+  return error.message || (error as { readonly code?: string }).code || error.name;
+}
+
 /** A correct clock was read between the request and the response, so a slow response never looks like an offset. */
 function withClockOffset(view: OwnView, sentMs: number, receivedMs: number): OwnView {
   const { wallMs } = view;

@@ -1,5 +1,5 @@
 /** The overview of all datacenters. The client queries one server, which fans out to the other datacenters. */
-import type { Others, OwnView, Place } from "./others.ts";
+import { type Others, type OwnView, type Place, whyNot } from "./others.ts";
 import type { GetReconfiguration } from "./recent-reconfiguration.ts";
 
 export type Overview = {
@@ -62,10 +62,4 @@ export function instanceEverywhere(places: readonly Place[], query: (place: Plac
       }
     }),
   );
-}
-
-/** When all addresses of a host fail, Node's error has a code but no message. */
-function whyNot(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  return error.message || (error as { readonly code?: string }).code || error.name;
 }

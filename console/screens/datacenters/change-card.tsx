@@ -94,7 +94,7 @@ function Progress({ replicas, datacenters }: Pick<ReconfigurationView, "replicas
               <strong>{name}</strong>: {stage}
               <span class="muted">
                 {` · ${formatDuration(Math.max(1_000, Date.now() - since))}`}
-                {lag !== null && lag > 0 && ` · ${formatCount(lag)} log entries behind`}
+                {lag !== null && lag > 0 && ` · ${formatCount(lag)} log ${lag === 1 ? "entry" : "entries"} behind`}
                 {leftMs !== null && leftMs > 0 && ` · about ${formatDuration(leftMs)} left`}
               </span>
             </p>

@@ -2,7 +2,7 @@
 import { MEMBERS_KEY } from "../../../proposals/core/context.ts";
 import { PeerRefused } from "../../../proposals/ports.ts";
 import { includesWorker } from "../../console/has-worker.ts";
-import type { Candidate, Others } from "../../console/others.ts";
+import { type Candidate, type Others, whyNot } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 
 export type Listed = { readonly name: string; readonly peerUrl: string };
@@ -37,7 +37,7 @@ export async function survey(others: Pick<Others, "candidateAt">, listed: Listed
   try {
     return { ...listed, candidate: await others.candidateAt(listed.peerUrl) };
   } catch (error) {
-    const { message } = error as Error;
+    const message = whyNot(error);
     const failure =
       error instanceof PeerRefused ? `refuses the request (${message})` : `does not respond at ${listed.peerUrl} (${message})`;
     return { ...listed, candidate: null, failure };
