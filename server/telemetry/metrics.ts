@@ -18,6 +18,8 @@ type MetricSpec = { readonly help: string; readonly labels: readonly string[] } 
 
 /** Bounds in seconds, from a round trip inside a rack to the longest timeout of a request. */
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 0.75, 1, 2, 5, 10, 30, 60];
+/** Finer where the round trips between regions lie. A quantile is interpolated within a bucket, so 55 ms and 95 ms would both read 75. */
+const PROPOSAL_SECONDS = [...SECONDS, 0.015, 0.02, 0.03, 0.04, 0.06, 0.07, 0.08, 0.09, 0.125, 0.175, 0.25, 0.4].sort((a, b) => a - b);
 const COUNTS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024];
 
 export const METRICS = {
@@ -25,7 +27,7 @@ export const METRICS = {
     type: "histogram",
     help: "Time from the submission of a proposal to its response, by the path that committed it. unknown: the response was that the outcome is unknown.",
     labels: ["path"],
-    buckets: SECONDS,
+    buckets: PROPOSAL_SECONDS,
   },
   epoxy_bounded_reads_total: {
     type: "counter",

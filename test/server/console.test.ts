@@ -165,6 +165,16 @@ test("the graph of a key omits unrelated instances and transitive edges, and kee
   );
 });
 
+test("the latency buckets tell round trips between regions apart, and keep the bounds of every release", async () => {
+  const { meter, registry } = createMetrics(() => null);
+  meter.observe("epoxy_proposal_seconds", 0.064, { path: "fast" });
+  const { upToSeconds, counts } = (await readFigures(registry)).latency;
+  const at = counts.indexOf(1);
+  assert.deepEqual(upToSeconds.slice(at - 1, at + 1), [0.06, 0.07]);
+  for (const released of [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.15, 0.2, 0.3, 0.5, 0.75, 1, 2, 5, 10, 30, 60])
+    assert.ok(upToSeconds.includes(released), `${released}`);
+});
+
 test("the figures are the metrics' sums", async () => {
   const { meter, registry } = createMetrics(() => null);
   meter.count("epoxy_commits_total", { path: "fast" }, 3);
