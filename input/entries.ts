@@ -34,12 +34,14 @@ const NAMESPACED_KEYS_MAX = 100_000;
 /** The number of values that are decoded to see whether they are base64 of text. */
 const SAMPLES_MAX = 1_000;
 const RESPONSE_FIELDS = ["header", "kvs", "more", "count"];
+/** The value of a semaphore's key (spec/LEASES.md step 19). It has no lease, but writing it would break a lock of the same name. */
+const SEMAPHORE_MARKER = /^epoxy-semaphore:[1-9]\d*$/;
 
 /** Call `decode` with each value of one file, and then `finish`. No entry may be written before `finish` has returned. */
 export class EntryDecoder {
   readonly #options: DecodeOptions;
   #format: EntryFormat | undefined;
-  readonly #counts = { leased: 0, flags: 0, namespaced: 0, folders: 0, missing: 0, withoutValues: 0 };
+  readonly #counts = { leased: 0, markers: 0, flags: 0, namespaced: 0, folders: 0, missing: 0, withoutValues: 0 };
   /** The evidence that entries in Epoxy's format are really Consul's or etcd's, with the identifying fields removed. */
   readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false };
   readonly #namespaces = { byKey: new Map<string, string | null>(), first: undefined as string | null | undefined, areSeveral: false };
@@ -68,7 +70,7 @@ export class EntryDecoder {
 
   /** @returns warnings about what is not imported. @throws InputError if the file as a whole is ambiguous or incomplete */
   finish(): string[] {
-    const { leased, flags, namespaced, folders } = this.#counts;
+    const { leased, markers, flags, namespaced, folders } = this.#counts;
     const missing = this.#counts.missing + this.#remaining;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
     if (missing > 0 && !this.#options.allowIncomplete)
@@ -91,6 +93,7 @@ export class EntryDecoder {
         leased,
         `${leased} keys with a ${owner} left out: their owners write them. To keep such a key for good, take "${field}" out of its entry.`,
       ],
+      [markers, `${markers} keys of semaphores left out: their holders write them.`],
       [flags, `The flags of ${flags} keys are not kept: Epoxy has no flags.`],
       [namespaced, `The namespaces and partitions of ${namespaced} keys are not kept: Epoxy has one key space.`],
       [folders, `${folders} folder entries become keys with an empty value: Epoxy has no folders.`],
@@ -126,7 +129,9 @@ export class EntryDecoder {
     if (entry.isLeased) this.#counts.leased++;
     // Keys that are left out need not fit.
     if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);
-    return entry;
+    if (entry.isLeased || typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
+    this.#counts.markers++;
+    return { ...entry, isLeased: true };
   }
 
   #epoxy(fields: Fields): Entry {
