@@ -1,7 +1,7 @@
 /** Semaphores and ordered locks (spec/LEASES.md steps 18 to 24), with the real client and routes over three replicas, in virtual time. */
 import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
-import { type Bytes, type Client, type LockHandle, type LockOptions, parseLockKey, toWire } from "../../epoxy-client/src/client.ts";
+import { type Client, type LockOptions, parseLockKey, toWire } from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { createArrivals } from "../stack/workload/arrivals.ts";
 import { createHoldings } from "../stack/workload/holdings.ts";
@@ -12,6 +12,7 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { hold, queued } from "./holding.ts";
 
 const teamToken = "the-token-of-one-team";
 const tokens = [
@@ -24,21 +25,6 @@ async function stage(t: TestContext) {
   const { cluster, urlOf } = await virtualDatacenters(t, { tokens });
   const connect = (endpoints: readonly string[], token = adminToken): Client => virtualClient(t, { endpoints, token });
   return { cluster, urlOf, connect, client: connect([urlOf(2)]) };
-}
-
-/** Resolves when the lock is acquired, and holds it until the test releases it. By default no lease expires within a test. */
-function hold(client: Client, name: Bytes, options: LockOptions = {}): Promise<LockHandle> {
-  return new Promise((resolve, reject) => {
-    const work = (held: LockHandle) => new Promise((end) => held.signal.addEventListener("abort", end, resolve(held) as undefined));
-    client.lock(name, { ttlMs: 3_600_000, ...options }, work).catch(reject);
-  });
-}
-
-/** Waits until exactly these owners are in the queue, in this order. */
-async function queued(client: Client, name: Bytes, owners: readonly string[]): Promise<void> {
-  const read = async () => (await client.lockStatus(name)).waiters.map(({ owner }) => owner);
-  for (let polls = 0; polls < 600 && `${await read()}` !== `${owners}`; polls++) await virtualClock.sleep(100);
-  assert.deepEqual(await read(), owners);
 }
 
 describe("a semaphore", () => {

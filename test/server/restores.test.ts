@@ -3,13 +3,12 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { describe, type TestContext, test } from "node:test";
-import { type RestoreOptions, restoreKeys } from "../../proposals/backup/restore.ts";
-import { openMemoryStore } from "../../proposals/store/memory.ts";
+import type { RestoreOptions } from "../../proposals/backup/restore.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { newTokenBase, restoredVersion, TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
-import { keysOf } from "../../server/backup/restore.ts";
 import { backupLines } from "../../server/backup/write.ts";
+import { restoreInto } from "../support/restore.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { createMemoryCluster, type Process, until } from "../support/virtual-cluster.ts";
 import { fakeApp } from "./fake-replica.ts";
@@ -48,14 +47,7 @@ async function start(
 ) {
   const cluster = await createMemoryCluster({ datacenters: 1, wallMs });
   t.after(() => cluster.stop());
-  if (from !== undefined) {
-    await cluster.process(1).stop();
-    const { disk: storage } = cluster.datacenter(1);
-    storage.records.clear();
-    const store = openMemoryStore({ disk: storage, processId: "restore" });
-    await restoreKeys(keysOf(from), { ...options, store, place: "the disk", incarnation: "1".repeat(32), onProgress() {} });
-    await cluster.start(1);
-  }
+  if (from !== undefined) await restoreInto(cluster, from, options);
   await cluster.begin();
   return { cluster, ...serve(t, cluster.process(1)) };
 }
