@@ -23,8 +23,10 @@ export type Plan = {
   readonly longPartition: boolean;
   /** How often the first round's backup is restored. */
   readonly restores: number;
+  /** Actors that only one implementation of the stack can run. */
+  readonly extraActors?: Readonly<Record<string, Actor>>;
 };
-type Round = {
+type Round = Pick<Plan, "extraActors"> & {
   readonly prefix: string;
   readonly clients: readonly Client[];
   readonly holdings: Holdings;
@@ -62,7 +64,8 @@ export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<v
     // With several, one is likely to be waiting at the datacenter that is partitioned.
     const standbys = plan.longPartition && round === 0 ? 4 : 1;
     const prefix = `${plan.prefix}${round}/`;
-    await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys });
+    const { extraActors } = plan;
+    await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys, extraActors });
     await Promise.all(clients.map((client) => client.close()));
   }
 }
@@ -75,7 +78,7 @@ export function connectAll(stack: Stack): Client[] {
 export async function runRound(
   stack: Stack,
   rng: Rng,
-  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1 }: Round,
+  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, extraActors }: Round,
 ): Promise<void> {
   const actors: Record<string, Actor> = {
     ...{ history, outcomes, prefixes, bulk, watchers, leases },
@@ -86,7 +89,7 @@ export async function runRound(
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),
     boundedReads,
-    ...stack.actors,
+    ...extraActors,
   };
   const stop = new AbortController();
   const running = Object.entries(actors).map(([name, actor]) => {

@@ -1,7 +1,6 @@
 /** The system under test, as the whole-stack campaign sees it. The simulator and real processes both implement it. */
 import type { Client } from "../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../epoxy-client/src/runtime.ts";
-import type { Actor } from "./workload/work.ts";
 
 export type Stack = {
   readonly runtime: Runtime;
@@ -11,8 +10,6 @@ export type Stack = {
   connect(first: number): Client;
   /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */
   importKeys(client: Client, entries: readonly { readonly key: string; readonly value: string }[]): Promise<boolean>;
-  /** Further actors, which only this implementation can run. */
-  readonly actors?: Readonly<Record<string, Actor>>;
 
   /** Stops one server of the datacenter. It reads the requests that queued up when it resumes. */
   pause(datacenter: number, ms: number): Promise<void>;

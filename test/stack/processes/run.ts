@@ -4,8 +4,10 @@ import type { TortureCluster } from "../../torture/cluster.ts";
 import { wrongInLogs } from "../../torture/logs.ts";
 import { type Plan, runCampaign } from "../campaign.ts";
 import type { Tally } from "../tally.ts";
+import { consoleViews } from "./console-views.ts";
 import { createProcessStack } from "./stack.ts";
 import { checkStores } from "./stores.ts";
+import { watchHandler } from "./watch-handler.ts";
 
 /** @returns the violations */
 export async function runOnProcesses(
@@ -24,6 +26,7 @@ export async function runOnProcesses(
     faultsMs: 8_000,
     longPartition: rng.chance(0.1),
     restores: rng.chance(0.25) ? rng.between(1, 2) : 0,
+    extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };
   await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })
     .then(() => checkStores(cluster, stack))

@@ -12,12 +12,10 @@ import { eventually } from "../../support/api.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
-import { consoleViews } from "./console-views.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
 import { importer } from "./imports.ts";
 import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
 import { checkStores } from "./stores.ts";
-import { watchHandler } from "./watch-handler.ts";
 
 /** Guards against a hang only. */
 const READY_MS = 180_000;
@@ -53,7 +51,6 @@ export function createProcessStack(
     connect: (first) =>
       assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
-    actors: { consoleViews, watchHandler: watchHandler(urls, cluster.folder) },
     async pause(datacenter, ms) {
       const servers = someServers(datacenter);
       cluster.pause(datacenter, servers);

@@ -1,19 +1,22 @@
 /** `epoxy watch -- COMMAND` on a key that keeps changing. If it gives up, it is started again with `--after`, as a supervisor would. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { apiUrl } from "../../../cli/dev/layout.ts";
 import { exit } from "../../../cli/exit.ts";
+import type { TortureCluster } from "../../torture/cluster.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 import { startEpoxy } from "./epoxy.ts";
 
 const HANDLER = 'echo "$EPOXY_WATCH_EVENT $EPOXY_WATCH_POSITION $EPOXY_WATCH_VERSION $(cat)" >> "$0"';
 
-export function watchHandler(urls: readonly string[], folder: string): Actor {
+export function watchHandler(cluster: TortureCluster): Actor {
+  const apis = cluster.datacenters.flatMap((datacenter) => ["--api", apiUrl(cluster.place(datacenter))]);
   return async (work) => {
     const { stack } = work;
-    const [key, file] = [`${work.prefix}key`, join(folder, "handled")];
+    const [key, file] = [`${work.prefix}key`, join(cluster.folder, "handled")];
     writeFileSync(file, "");
     const over = new AbortController();
-    const watching = supervise(work, [...urls.flatMap((url) => ["--api", url]), "watch", "--key", key], file, over.signal);
+    const watching = supervise(work, [...apis, "watch", "--key", key], file, over.signal);
     const written = new Map<number, string>();
     for (let count = 0; await work.rest(500); count++) {
       const tried = await attempt(work.client().put(key, `$(${count})`));
