@@ -7,10 +7,10 @@ import { formatCount, formatDateTime, formatDuration } from "../../core/format.t
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { Sentence } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { coordinatorProblemOf, type Datacenter, reconfigurationOf, workflowLinkOf } from "./datacenters.ts";
-import { Message } from "./message.tsx";
 
 type Props = {
   readonly datacenters: readonly Datacenter[];
@@ -53,7 +53,7 @@ export function ChangeCard({ datacenters, accepted, onAccepted }: Props): JSX.El
     <Card title="Membership change" actions={actions}>
       {problem !== null && (
         <Notice tone="warning">
-          <Message text={problem} />
+          <Sentence text={problem} />
         </Notice>
       )}
       {change !== null && (
@@ -100,7 +100,7 @@ function Progress({ replicas, datacenters }: Pick<ReconfigurationView, "replicas
             </p>
             {cause !== null && (
               <Notice tone="warning">
-                <Message text={cause} /> The change continues by itself once this is corrected.
+                <Sentence text={cause} /> The change continues by itself once this is corrected.
               </Notice>
             )}
           </li>

@@ -1,11 +1,10 @@
 import type { JSX } from "preact";
 import { hrefOf, navigate } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
-import { verdictOfMember } from "../../ui/health.tsx";
+import { Sentence, verdictOfMember } from "../../ui/health.tsx";
 import { Card } from "../../ui/layout.tsx";
 import { Badge, Notice, type Tone } from "../../ui/notice.tsx";
 import { type Datacenter, isAvailable } from "./datacenters.ts";
-import { Message } from "./message.tsx";
 
 type Props = { readonly datacenter: Datacenter };
 
@@ -29,7 +28,7 @@ export function DatacenterCard({ datacenter }: Props): JSX.Element {
     <Card title={name} actions={<Badge tone={tone}>{label}</Badge>}>
       {problem !== null && (
         <Notice tone={tone === "bad" ? "bad" : "warning"}>
-          <Message text={problem} />
+          <Sentence text={problem} />
         </Notice>
       )}
       <dl class="datacenter-facts">

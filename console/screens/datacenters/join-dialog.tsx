@@ -6,10 +6,10 @@ import type { CandidateCheck } from "../../../server/routes/members/candidate-ch
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { Sentence } from "../../ui/health.tsx";
 import { Badge, ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { coordinatorProblemOf, type Datacenter } from "./datacenters.ts";
 import { ForecastView } from "./forecast.tsx";
-import { Message } from "./message.tsx";
 import { forecastOf } from "./tolerance.ts";
 
 export type Join =
@@ -75,7 +75,7 @@ export function JoinDialog({ join, datacenters, onAccepted, onClose }: Props): J
       <ForecastView forecast={forecastOf(datacenters, { removes: target?.id ?? null, addsVoter: target?.votes ?? !fields.isLearner })} />
       {coordinatorProblem !== null && (
         <Notice tone="warning">
-          <Message text={coordinatorProblem} />
+          <Sentence text={coordinatorProblem} />
         </Notice>
       )}
       <ErrorNotice error={action.error} />
@@ -140,7 +140,7 @@ function Checks({ checks }: Pick<CandidateCheck, "checks">): JSX.Element {
               {title}
               {problem !== null && (
                 <p class="muted">
-                  <Message text={problem} />
+                  <Sentence text={problem} />
                 </p>
               )}
             </div>

@@ -4,10 +4,10 @@ import type { ChangeResponse } from "../../../epoxy-client/src/client.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { Sentence } from "../../ui/health.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { coordinatorProblemOf, type Datacenter } from "./datacenters.ts";
 import { ForecastView } from "./forecast.tsx";
-import { Message } from "./message.tsx";
 import { forecastOf } from "./tolerance.ts";
 
 type Props = {
@@ -44,7 +44,7 @@ export function RemoveDialog({ target, datacenters, onAccepted, onClose }: Props
       )}
       {coordinatorProblem !== null && (
         <Notice tone="warning">
-          <Message text={coordinatorProblem} />
+          <Sentence text={coordinatorProblem} />
         </Notice>
       )}
       <label class="field">
