@@ -35,6 +35,11 @@ export function formatDateTime(wallMs: number): string {
   return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${formatTime(wallMs)}`;
 }
 
+/** "2026-03-01 14:00–15:00", for the hour that starts at `wallMs`. */
+export function formatHour(wallMs: number): string {
+  return `${formatDateTime(wallMs).slice(0, -3)}–${formatTime(wallMs + 3_600_000).slice(0, -3)}`;
+}
+
 function twoDigits(number: number): string {
   return String(number).padStart(2, "0");
 }

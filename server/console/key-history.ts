@@ -1,6 +1,7 @@
 /** The past versions of a key, from this datacenter's change stream. The stream has no index by key, so it is searched backwards in pages. */
 import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER, sumOf } from "../../proposals/core/page-size.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { hourOfKey } from "../../protocol/idempotency.ts";
 import { instanceName, ownerOf } from "../../protocol/ids.ts";
 import type { Change, Key, PreviousState } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
@@ -15,6 +16,8 @@ export type PastVersion = ValuePreview & {
   readonly origin: string | null;
   /** By the origin's clock. Only instances with an idempotency key have a timestamp. */
   readonly atMs: number | null;
+  /** Whether `atMs` is only the start of the hour, as for the idempotency keys that the client generates (spec/KEYS.md rule 9). */
+  readonly isHourOnly: boolean;
   /** The state that it replaced, if the change has it. */
   readonly previous: ValuePreview | null;
 };
@@ -57,7 +60,7 @@ export async function keyHistory(deps: Deps, key: Key, cursor: string | undefine
       for (const { index, state, previous } of writesOf(change, key).reverse()) {
         if (end === given?.position && index >= given.index) continue;
         const origin = members.find(({ id }) => id === ownerOf(change.instance))?.name ?? null;
-        const source = { position: end, instance: instanceName(change.instance), origin, atMs: timestampOf(change) };
+        const source = { position: end, instance: instanceName(change.instance), origin, ...timestampOf(change) };
         versions.push({ ...previewOf(state), ...source, previous: previous === undefined ? null : previewOf(previous) });
         if (state.version === 1) return { versions, cursor: null };
         if (versions.length === VERSIONS_MAX) return { versions, cursor: `${end}.${index}` };
@@ -95,9 +98,10 @@ function writesOf(change: Change, key: Key): { index: number; state: PreviousSta
     .map((write, index) => ({ ...write, index }));
 }
 
-function timestampOf({ writes }: Change): number | null {
-  for (const write of writes) if (write.kind === "row" && write.record !== null) return write.record.stampMs;
-  return null;
+function timestampOf({ writes }: Change): Pick<PastVersion, "atMs" | "isHourOnly"> {
+  for (const { kind, id, record } of writes)
+    if (kind === "row" && record !== null) return { atMs: record.stampMs, isHourOnly: hourOfKey(id) !== null };
+  return { atMs: null, isHourOnly: false };
 }
 
 function parseCursor(text: string): Cursor {

@@ -84,7 +84,12 @@ async function lastVersions({ store, limits }: Deps, key: Key): Promise<{ versio
   for (let bytes = 0; end > 0 && searched < CHANGES_MAX && bytes < limits.pageBytesMax && versions.length < VERSIONS_MAX; ) {
     const from = Math.max(0, end - count);
     const page = await store.changes(`0-${from}`, end - from);
-    if (page === null) break;
+    if (page === null) {
+      // The range includes a trimmed change. Smaller ranges reach the changes after it.
+      if (end - from === 1) break;
+      count = Math.ceil((end - from) / 2);
+      continue;
+    }
     for (const { change } of [...page.changes].reverse()) {
       for (const write of [...change.writes].reverse()) {
         if (write.kind !== "value" || write.id !== key || write.record === null) continue;

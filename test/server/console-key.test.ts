@@ -7,6 +7,7 @@ import type { Key, Write } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
 import type { CopyAt } from "../../server/console/key-copies.ts";
 import type { HistoryPage } from "../../server/console/key-history.ts";
+import type { KeyView } from "../../server/console/key-view.ts";
 import { buildPeerApp } from "../../server/peers/port.ts";
 import { adminToken, peerSecret, servedCluster } from "../support/served-cluster.ts";
 import { anInstance, fakeApp, fakeChanges, fakePeerDeps, fakeReplica } from "./fake-replica.ts";
@@ -79,6 +80,34 @@ test("a whole value comes from its change, or from the change that replaced it",
     assert.equal((await get(`value?key=k&${query}`)).statusCode, 404, query);
   for (const path of ["history", "history?key=k&cursor=-1", "value?key=k&position=0&version=1", "value?key=k&position=1"])
     assert.equal((await get(path)).statusCode, 400, path);
+});
+
+test("the timestamp of an idempotency key that names its hour is marked as only that hour", async (t) => {
+  const store = fakeChanges();
+  for (const [i, id] of ["plain", "2\tgenerated"].entries()) {
+    const row = { kind: "row", id, record: { stampMs: 7_200_000, outcome: { kind: "results", results: [] } } } as unknown as Write;
+    store.push({ instance: anInstance, writes: [write("k", i + 1), row] });
+  }
+  const [page] = await historyOver(t, store).pages();
+  assert.deepEqual(
+    page?.versions.map(({ isHourOnly }) => isHourOnly),
+    [true, false],
+  );
+});
+
+test("the key's view reaches the oldest kept change, as in a datacenter that has just joined", async (t) => {
+  const store = fakeChanges();
+  for (let version = 1; version <= 20; version++) store.push({ instance: anInstance, writes: [write("k", version)] });
+  const { app } = fakeApp({ store });
+  t.after(() => app.close());
+  for (const oldest of [12, 14, 20]) {
+    store.forgetBefore(oldest);
+    const { versions } = (await app.inject({ url: "/console/key?key=k" })).json<KeyView>();
+    assert.deepEqual(
+      versions.map(({ version }) => version),
+      downFrom(20, oldest),
+    );
+  }
 });
 
 test("a token for a prefix gets its keys in all datacenters, and nothing about other keys", async (t) => {

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import type { HistoryPage, PastVersion } from "../../../server/console/key-history.ts";
-import { formatBytes, formatDateTime } from "../../core/format.ts";
+import { formatBytes, formatDateTime, formatHour } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
@@ -69,7 +69,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
 function rowsOf({ versions }: HistoryPage): readonly Row[] {
   const oldest = versions.at(-1);
   if (oldest?.previous == null || oldest.previous.value === null) return versions;
-  return [...versions, { ...oldest.previous, position: oldest.position, origin: null, atMs: null }];
+  return [...versions, { ...oldest.previous, position: oldest.position, origin: null, atMs: null, isHourOnly: false }];
 }
 
 function endOf(rows: readonly Row[], datacenter: string): string {
@@ -118,7 +118,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
               {row.valueBytes === null ? "–" : formatBytes(row.valueBytes)}
             </td>
             <td data-label="Origin">{row.origin ?? unknown}</td>
-            <td data-label="Time">{row.atMs === null ? unknown : formatDateTime(row.atMs)}</td>
+            <td data-label="Time">{row.atMs === null ? unknown : (row.isHourOnly ? formatHour : formatDateTime)(row.atMs)}</td>
             <td>
               {row.value !== null && button(row, "View")}{" "}
               {row.value !== null && mayRestore && row.version !== current && button(row, "Restore")}

@@ -30,6 +30,12 @@ async function append({ page }: ConsolePage, text: string) {
 const editorHas = (shown: ConsolePage, text: string, within = "main") =>
   shown.until(text, `document.querySelector("${within} .editor")?.shadowRoot?.textContent.includes(${JSON.stringify(text)})`);
 
+/** A request searches for one second at most, so a stalled machine may need several. */
+function seesWholeHistory(shown: ConsolePage) {
+  const older = `[...document.querySelectorAll("main button")].find((button) => button.textContent === "Search older changes")`;
+  return shown.until("the whole history", `document.body.innerText.includes("The history is complete") || ${older}?.click()`);
+}
+
 async function save(shown: ConsolePage) {
   await shown.press("Review and save");
   await shown.confirm("Save");
@@ -167,7 +173,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     await shown.sees("There is a folder with this name");
     await shown.checkLooks("key-deleted");
     await shown.press("Restore an earlier value", "link");
-    await shown.sees("The history is complete");
+    await seesWholeHistory(shown);
     await shown.press("View version 1");
     await shown.sees("light end", "dialog");
     await shown.press("Close");
@@ -176,6 +182,7 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     await shown.confirm("Restore");
     await shown.sees("4 Current");
     assert.equal((await client.get(key)).value, long);
+    await seesWholeHistory(shown);
     await shown.sees("dc-2", "main tbody");
     await shown.checkLooks("key-history");
   });
@@ -185,9 +192,11 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     await client.propose(Array.from({ length: 25 }, (_, i) => ({ kind: "set", key, value: `value ${i + 1}.` })));
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "history"));
     await shown.press("Search older changes");
-    await shown.sees("The history is complete");
-    await client.put(key, "value 26.");
+    await seesWholeHistory(shown);
+    // An idempotency key that names its hour is timestamped with the start of that hour.
+    await client.put(key, "value 26.", { idempotencyKey: `${Math.floor(Date.now() / 3_600_000)}\tcounter` });
     await shown.sees("value 26.");
+    assert.match(await shown.page.$eval("[data-label=Time]", (cell) => cell.textContent), /^[\d-]+ \d\d:\d\d–\d\d:\d\d$/);
     assert.equal((await shown.page.$$("main tbody tr")).length, 26);
   });
 
