@@ -1,7 +1,7 @@
 /** What surrounds every screen: the navigation, the serving datacenter, the token's scope and the health banner. */
 import "./frame.css";
 import type { JSX } from "preact";
-import { useEffect, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { labelOf } from "../core/bytes.ts";
 import { ClusterContext, type ClusterState } from "../core/cluster.ts";
 import { hrefOf, navigate, useRoute } from "../core/router.ts";
@@ -9,7 +9,7 @@ import { type Session, useSession } from "../core/session.ts";
 import { useLoad } from "../core/use-load.ts";
 import { PageHeader } from "../ui/layout.tsx";
 import { ErrorBoundary } from "./error-boundary.tsx";
-import { HealthBanner } from "./health-banner.tsx";
+import { HealthBanner, LearnerBanner } from "./health-banner.tsx";
 import { type Screen, screens } from "./screens.ts";
 
 const POLL_MS = 2_000;
@@ -26,10 +26,12 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
   const shown = useRef(route.screen);
   useEffect(() => {
     if (!seesCluster && route.screen === "overview") navigate(hrefOf("keys"), { replace: true });
-    // As after loading a page, keyboard users and screen readers continue at the new content.
+  }, [route.screen, seesCluster]);
+  useLayoutEffect(() => {
+    // As after loading a page, keyboard users and screen readers continue at the new content. A later effect could steal the focus.
     if (shown.current !== route.screen) main.current?.focus();
     shown.current = route.screen;
-  }, [route.screen, seesCluster]);
+  }, [route.screen]);
   return (
     <ClusterContext.Provider value={cluster}>
       <div class="frame">
@@ -47,6 +49,7 @@ export function Frame({ onSignOut }: { readonly onSignOut: (() => void) | null }
         <main ref={main} tabIndex={-1}>
           <ErrorBoundary part="the cluster's health" retryOn={cluster.data}>
             {seesCluster && <HealthBanner isOverview={route.screen === "overview"} />}
+            <LearnerBanner />
           </ErrorBoundary>
           {screen === undefined ? (
             <PageHeader title="No such view">This URL names no view, or one that needs a token for all keys.</PageHeader>

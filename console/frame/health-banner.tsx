@@ -1,4 +1,4 @@
-/** The banner above every screen. It appears only when something is wrong. */
+/** The banners above every screen. They appear only when something is wrong, or cannot be done here. */
 import type { JSX } from "preact";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { Assessment } from "../../health/assess.ts";
@@ -33,6 +33,12 @@ export function HealthBanner({ isOverview }: { readonly isOverview: boolean }): 
       <strong>{label}.</strong> <Sentence text={whatIsWrong(health)} /> <a href={hrefOf("overview")}>See what to do</a>
     </Notice>
   );
+}
+
+/** A learner is healthy, but refuses writes and watches. */
+export function LearnerBanner(): JSX.Element | null {
+  if (useCluster().data?.cluster.replica.status !== "learning") return null;
+  return <Notice tone="neutral">This datacenter is a learner. To write keys or follow their changes, open the console of a voter.</Notice>;
 }
 
 /** The summary covers only what affects reads and writes. */

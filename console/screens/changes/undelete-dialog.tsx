@@ -20,7 +20,12 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
     // The version of the tombstone, and not only absence: the key may have been written and deleted again.
     const command = { kind: "checkAndSet", key, expectVersion: version, newValue } as const;
     const { results } = await withIdempotencyKey([key, version], (idempotencyKey) => client.propose([command], { idempotencyKey }));
-    if (results[0]?.ok !== true) throw new Error("the key has changed since this delete, so nothing was written: open it to see its state");
+    const [result] = results;
+    if (result?.ok === false && result.error === "expectedValueDoesNotMatch" && result.version === 0)
+      throw new Error(
+        "the key's tombstone was purged, so later changes cannot be ruled out and nothing was written: see the key's history",
+      );
+    if (result?.ok !== true) throw new Error("the key has changed since this delete, so nothing was written: open it to see its state");
     onDone();
   };
   const submit = (

@@ -27,12 +27,14 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
   };
   const [close, isJson] = [() => onChange(null), mode === "text" && /^\s*[{[]/.test(text)];
   const { state = base } = live;
+  // An absent key is created on the condition of its absence. Its version falls to 0 when its tombstone is purged.
+  const isOutdated = state.version !== base.version && (state.value ?? base.value) !== null;
   return (
     <Card
       title={base.value === null ? "New value" : `Editing version ${base.version}`}
       actions={<Tools draft={draft} isJson={isJson} run={run} onEdit={edit} onReplace={replace} />}
     >
-      {state.version !== base.version && (
+      {isOutdated && (
         <Notice tone="warning">
           The key was {state.value === null ? "deleted" : `changed to version ${state.version}`} after you began. Your draft is unchanged.
         </Notice>

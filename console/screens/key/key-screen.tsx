@@ -70,7 +70,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
     <>
       <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/[^/]+$/, ""))} isCurrent={false} />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
-      <ErrorNotice error={live.error ?? live.watch.error} />
+      <ErrorNotice error={live.error} />
       {state === undefined && live.error === null && <Empty>Loading…</Empty>}
       {state !== undefined && (
         <>
@@ -121,7 +121,11 @@ function Facts({ live, state, hasDraft }: { readonly live: LiveKey; readonly sta
       <div>
         <dt>Status</dt>
         <dd>
-          {live.watch.isLive ? <Badge tone="good">Live</Badge> : <Badge tone="neutral">Connecting</Badge>}{" "}
+          {live.watch.isLive ? (
+            <Badge tone="good">Live</Badge>
+          ) : (
+            <Badge tone="neutral">{live.watch.error === null ? "Connecting" : "Polling"}</Badge>
+          )}{" "}
           {hasDraft && <Badge tone="warning">Unsaved draft</Badge>}
         </dd>
       </div>

@@ -24,6 +24,7 @@ export type LiveKey = {
 
 /** A key may change thousands of times a second. */
 const RENDER_EVERY_MS = 200;
+const POLL_MS = 2_000;
 
 /** The component must be mounted again for another key. */
 export function useKey(key: WireBytes): LiveKey {
@@ -50,12 +51,18 @@ export function useKey(key: WireBytes): LiveKey {
     render();
     return found;
   };
-  const { error, reload } = useLoad(refresh, []);
+  const { data: loaded, error, reload } = useLoad(refresh, []);
   const watch = useWatch({ key }, ({ event, data }) => {
     if (event === "gap") return reload();
     advance(data);
     timer.current ??= setTimeout(render, RENDER_EVERY_MS);
   });
+  // A learner refuses watches, and a read that failed after a gap leaves the state stale although the stream is open.
+  const isPolling = watch.error !== null || error !== null;
+  useEffect(() => {
+    const poll = isPolling ? setTimeout(reload, POLL_MS) : undefined;
+    return () => clearTimeout(poll);
+  }, [isPolling, loaded, error]);
   const write: LiveKey["write"] = async (base, value) => {
     const condition = base.value === null ? { ifAbsent: true } : { ifVersion: base.version };
     const lease = value === null ? undefined : base.lease;

@@ -1,15 +1,19 @@
-/** An open tab whose server changes: an upgrade, a restore, a revoked token. */
+/** An open tab whose server changes: an upgrade, a restore, a revoked token, a purged tombstone. And a server that does not vote. */
+import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
+import type { Key } from "../../../../protocol/types.ts";
+import { hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { startProxy } from "../../../support/console-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { set, textOf } from "../../../support/virtual-cluster.ts";
 
 async function openBehindProxy(t, hash: string) {
-  const { places } = await servedCluster(t);
+  const { cluster, places } = await servedCluster(t);
   const { url, faults } = await startProxy(t, places[0].apiUrl);
-  return { faults, shown: await openConsole(t, url, hash, { token: adminToken }) };
+  return { cluster, faults, shown: await openConsole(t, url, hash, { token: adminToken }) };
 }
 
 describe("an open console whose server changes", { skip: noBrowser }, () => {
@@ -32,5 +36,47 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     await shown.sees("restored from a backup: reload the page");
     await shown.page.setExtraHTTPHeaders({ authorization: "Bearer a-token-that-was-revoked" });
     await shown.sees("reload the page to sign in again");
+  });
+
+  test("a key is read again until that succeeds", async (t) => {
+    const { cluster, shown, faults } = await openBehindProxy(t, "#/leases");
+    await cluster.propose(1, set("key", "the value"));
+    faults.handle = (_, url) => (url.startsWith("/v1/kv/") ? "loseResponse" : "forward");
+    await shown.page.evaluate(`location.hash = "#/key?key=key"`);
+    await shown.page.waitForSelector(".page-header ~ [role=alert]");
+    faults.handle = () => "forward";
+    await shown.sees("the value");
+  });
+
+  test("a purged tombstone is not called a change of the key, and the history restores the value", async (t) => {
+    const { cluster, shown } = await openBehindProxy(t, "#/changes");
+    const key = "purged" as Key;
+    await shown.sees("Live", "main .card");
+    await cluster.propose(1, set(key, "the old value"));
+    await cluster.propose(1, { kind: "delete", key });
+    const editor = await openConsole(t, shown.page.url().split("/#")[0], "#/key?key=purged", { token: adminToken });
+    await editor.sees("The deletion is version 2");
+    await editor.press("Create this key");
+    await cluster.propose(1, { kind: "forget", key, version: 2 });
+    await shown.press("Undelete purged");
+    await shown.confirm("Undelete", "tombstone was purged");
+
+    await editor.page.bringToFront();
+    await editor.sees("Version\n–", ".facts");
+    await editor.seesNo("after you began");
+    await editor.press("History", "link");
+    await editor.press("Restore version 1");
+    await editor.confirm("Restore");
+    assert.equal(textOf(await cluster.replica(1).read(key, "local", hangTimeoutMs)), "the old value");
+  });
+
+  test("a learner's console says what it cannot do, and follows a key by polling", async (t) => {
+    const { cluster, places } = await servedCluster(t, {}, { voters: 2 });
+    await cluster.join(3);
+    await cluster.propose(1, set("key", "first"));
+    const shown = await openConsole(t, places[2].apiUrl, "#/key?key=key", { token: adminToken });
+    for (const text of ["This datacenter is a learner", "Polling", "first"]) await shown.sees(text);
+    await cluster.propose(1, set("key", "second"));
+    await shown.sees("second");
   });
 });

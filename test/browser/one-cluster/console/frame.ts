@@ -24,6 +24,19 @@ describe("the console's frame", { skip: noBrowser }, () => {
     shown.assertNoComplaints();
   });
 
+  test("the focus moves to a new screen as it appears, so it is never taken from an element of that screen", async (t) => {
+    const { places } = await servedCluster(t, { tokens: [] });
+    const shown = await openConsole(t, places[0].apiUrl, "#/leases");
+    await shown.sees("There are no leases");
+    const focused = await shown.page.evaluate(`new Promise((resolve) => {
+      const main = document.querySelector("main");
+      const check = () => main.querySelector("h1").textContent === "Keys" && resolve(document.activeElement.tagName);
+      new MutationObserver(check).observe(main, { childList: true, subtree: true });
+      location.hash = "#/keys";
+    })`);
+    assert.equal(focused, "MAIN");
+  });
+
   test("without a valid token there is only the sign-in, and a token for some keys gets only their screens", async (t) => {
     const token = "a-token-for-some-keys";
     const { places } = await servedCluster(t, { tokens: [{ scope: "read", prefix: "app/", token: new Secret(token) }] });
