@@ -26,7 +26,7 @@ export async function startBrowser(): Promise<Browser> {
   const executablePath = findChromium();
   assert.ok(executablePath !== null, "Chromium is missing");
   // As root, and in containers, there is no sandbox to be had; the pages are our own.
-  return launch({ executablePath, args: ["--no-sandbox", "--disable-dev-shm-usage", "--force-color-profile=srgb"] });
+  return launch({ executablePath, timeout: pageMs, args: ["--no-sandbox", "--disable-dev-shm-usage", "--force-color-profile=srgb"] });
 }
 
 /** Opens `url` and waits for it to load. */

@@ -1,6 +1,7 @@
 /** The console in Chromium. Tests find elements as a user does, by role and name. */
 import assert from "node:assert/strict";
 import { after } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import type { Browser } from "puppeteer-core";
 import { hangTimeoutMs } from "./api.ts";
@@ -17,6 +18,22 @@ const retryAfterError = `() => {
   dialog.querySelector("form > .actions:last-child > button + button:last-child")?.click();
   return false;
 }`;
+
+/** Runs in the page. A refresh may replace or disable the element before the key arrives, which must then activate nothing else. */
+function focusForEnter(element): boolean {
+  element.focus();
+  if (element.ownerDocument.activeElement !== element) return false;
+  globalThis.wasPressed = false;
+  globalThis.addEventListener(
+    "keydown",
+    (event) => {
+      globalThis.wasPressed = event.target === element && !element.disabled;
+      if (!globalThis.wasPressed) event.preventDefault();
+    },
+    { capture: true, once: true },
+  );
+  return true;
+}
 
 let browser: Promise<Browser> | null = null;
 after(async () => (await browser)?.close());
@@ -42,10 +59,13 @@ export async function openConsole(t: { after(run: () => unknown): void }, apiUrl
     /** Activates a button or a link by keyboard, so every test also shows that no mouse is needed. */
     async press(name: string, role = "button") {
       await page.bringToFront();
-      const element = await find(role, name).waitHandle();
-      await page.waitForFunction((each) => !each.disabled, { polling: 50 }, element);
-      await element.focus();
-      await page.keyboard.press("Enter");
+      for (const endMs = performance.now() + hangTimeoutMs; ; await sleep(50)) {
+        assert.ok(performance.now() < endMs, `${name} cannot be pressed`);
+        const element = await find(role, name).waitHandle();
+        if (!(await element.evaluate(focusForEnter))) continue;
+        await page.keyboard.press("Enter");
+        if (await page.evaluate("wasPressed")) return;
+      }
     },
     /**
      * Presses the button that confirms a dialog, and waits for `text`, or else for the dialog to close. On a stalled machine the request may

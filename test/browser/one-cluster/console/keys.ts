@@ -173,11 +173,10 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const startMs = performance.now();
     const shown = await openConsole(t, url, "#/keys?prefix=busy/");
     await shown.sees("There are no keys here");
-    await eventually("polling", hangTimeoutMs, async () => {
+    await eventually("polling without a stream", hangTimeoutMs, async () => {
       await putAll(client, numbered("busy/all/", 500));
-      return shown.page.evaluate('document.querySelector("main").innerText.includes("Polling")');
+      return (await shown.page.evaluate('document.querySelector("main").innerText.includes("Polling")')) && seen.streams === 0;
     });
-    await eventually("no stream", hangTimeoutMs, () => seen.streams === 0);
     await client.put("busy/later", "v");
     await shown.sees("later", ".key-table");
     const loads = seen.requests.filter((request) => request.startsWith("GET /console/keys")).length;
@@ -192,8 +191,13 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const { url, faults } = await startProxy(t, places[0].apiUrl);
     faults.handle = (_, path) => (/^\/console\/keys.*cursor=\w/.test(path) ? "hold" : "forward");
     const shown = await openConsole(t, url, "#/keys?search=match", { token: adminToken });
-    await shown.sees("Found 8 keys");
-    await shown.press("Stop");
+    await eventually("the search is stopped before the held request times out", hangTimeoutMs, async () => {
+      await shown.sees("Found 8 keys");
+      const stop = `const stop = document.querySelector("[aria-busy=true] + .actions button"); stop?.click(); stop !== null`;
+      if (await shown.page.evaluate(`{ ${stop} }`)) return true;
+      await shown.page.reload();
+      return false;
+    });
     await shown.sees("Stopped. Found 8 keys");
     faults.handle = () => "forward";
     await shown.press("Continue");
