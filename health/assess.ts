@@ -43,7 +43,7 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const reportOf = (wanted: number | null) => datacenters.find(({ id }) => id === wanted);
   const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
   const members = withLeavingVoters(reported, cluster, datacenters);
-  const summary = summarize(members);
+  const summary = summarize(members, "by opening its console");
   // Older builds do not report their clock, and this server is the reference.
   const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map((member) => `${checkNameOf(member)} clock`);
   const findings = [

@@ -11,15 +11,16 @@ type Effect = { readonly writable: boolean; readonly text: string };
 /** The conditions of a voter that takes part in a quorum. */
 const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
 
-export function summarize(health: readonly Health[]): Summary {
+/** @param elsewhere how the user gets to another datacenter */
+export function summarize(health: readonly Health[], elsewhere = "with --api URL"): Summary {
   if (health.length === 0)
     return {
       state: "unavailable",
-      text: "this datacenter is in no cluster: it waits for `epoxy init`, `epoxy members add` or `epoxy members rejoin`. Choose another one with --api URL",
+      text: `this datacenter is in no cluster: it waits for \`epoxy init\`, \`epoxy members add\` or \`epoxy members rejoin\`. Choose another one ${elsewhere}`,
     };
   const members = health.map((member) => ({ ...member, condition: conditionOf(member, health) }));
   const voters = members.filter(({ votes }) => votes);
-  const { writable, text } = effectOnWrites(voters);
+  const { writable, text } = effectOnWrites(voters, elsewhere);
   const faults = faultsOf(members, writable);
   const allReady = voters.length === 1 ? "the only voter is ready" : `all ${voters.length} voters are ready`;
   const cause = faults.length > 0 ? [faults.join(", ")] : writable ? [allReady] : [];
@@ -60,7 +61,7 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
   ];
 }
 
-function effectOnWrites(voters: readonly Classified[]): Effect {
+function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effect {
   const having = (...conditions: readonly Condition[]) => voters.filter(({ condition }) => conditions.includes(condition));
   const stopped = (advice: string) => ({ writable: false, text: `writes have stopped: ${advice}` });
   const majority = Math.floor(voters.length / 2) + 1;
@@ -69,7 +70,7 @@ function effectOnWrites(voters: readonly Classified[]): Effect {
   // If no voter has a quorum, those that wait for one will vote as soon as enough others are back.
   const usable = voting.length > 0 ? voting : having("no quorum");
   const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
-  if (voters.length === 0) return { writable: false, text: "no voter is known here: choose another datacenter with --api URL" };
+  if (voters.length === 0) return { writable: false, text: `no voter is known here: choose another datacenter ${elsewhere}` };
   // A voter without a quorum of its own still votes for the peers that reach it.
   const reachedBy = ({ hears }: Classified) => having("no quorum").filter(({ id }) => hears?.heard.includes(id));
   const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);

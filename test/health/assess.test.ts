@@ -67,3 +67,8 @@ test("a datacenter that is being added need not respond to its peers yet", () =>
   const joining = { status: "joining", problems: ["this replica is joining"] };
   assert.deepEqual(problemsOf({ 1: { reconfiguration: { ...settled, phase: "learning" } }, 4: joining }), []);
 });
+
+test("a datacenter in no cluster refers to another console, and not to a flag", () => {
+  const cluster = { clusterId: null, epoch: 0, coordinator: null, replica: { id: null, status: "joining" }, replicas: [] };
+  assert.match(assess({ cluster, datacenters: [] }).summary.text, /is in no cluster.*by opening its console$/);
+});
