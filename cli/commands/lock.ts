@@ -2,7 +2,7 @@
 import type { StdioOptions } from "node:child_process";
 import { constants, hostname } from "node:os";
 import { type Client, type LockHandle, type LossReason, NothingHappened, type RequestError } from "../../epoxy-client/src/client.ts";
-import { limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/lock-keys.ts";
+import { limitIn, limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/lock-keys.ts";
 import { integer, secondsOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
@@ -68,6 +68,7 @@ export const lock = withClient<Options>(async ({ client, options }, [key = "", .
 /** @throws UsageError */
 function modeOf(key: string, { limit: given = "1", ordered = false, owner }: Options) {
   const limit = integer("--limit", given, { min: 1, max: limitMax });
+  if (limitIn(owner ?? null) !== null) throw new UsageError(`--owner ${owner} is reserved for semaphores: choose another name`);
   // Scripts may rely on the value of a plain lock's key, so it changes only with --owner.
   if (limit === 1 && !ordered) return { limit, ordered, owner };
   const bytes = Buffer.byteLength(key);

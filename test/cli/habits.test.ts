@@ -56,6 +56,7 @@ const refused: readonly (readonly [string, RegExp])[] = [
   ["put k v --ttl 1", /from 2 to 3600/],
   ["put k v --ttl 9 --lease 1", /cannot be used with/],
   ["put k v --ttl 9 --if-version x", /whole number/],
+  ["lock --owner epoxy-semaphore:2 k true", /reserved for semaphores/],
   ["lease grant 60 --ttl 9", /give the TTL once/],
   ["member add dc-4 --peer-urls=http://p:4", /Use --peer-url URL/],
   ["members replace dc-1 dc-4 --peer-url http://p:4", /give both addresses of dc-4/],
