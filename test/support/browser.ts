@@ -16,7 +16,10 @@ export type TestPage = {
   readonly page: Page;
   /** Errors and warnings of the console, exceptions, and requests that left `origin`. */
   complaints(): readonly string[];
-  /** Waits until `condition`, evaluated in the page, is true. @throws Error that says `what` was awaited */
+  /**
+   * Waits until `condition`, evaluated in the page, is true. It may throw meanwhile, as it does when an element is not rendered yet.
+   * @throws Error that says `what` was awaited
+   */
   until(what: string, condition: string, timeoutMs?: number): Promise<void>;
   /** Kept under test/screenshots/ as NAME.png, the page's whole height. */
   screenshot(name: string): Promise<void>;
@@ -53,10 +56,12 @@ export async function openPage(
     page,
     complaints: () => complaints,
     async until(what, condition, timeoutMs = pageMs) {
+      // Puppeteer stops polling if the first evaluation throws.
+      const guarded = `(async () => (${condition}))().catch((error) => void (globalThis.waitError = error))`;
       try {
-        await page.waitForFunction(condition, { timeout: timeoutMs, polling: 100 });
+        await page.waitForFunction(guarded, { timeout: timeoutMs, polling: 100 });
       } catch (error) {
-        const text = await page.evaluate("document.body.innerText").catch(() => "(no page)");
+        const text = await page.evaluate('[globalThis.waitError, document.body.innerText].join("\\n")').catch(() => "(no page)");
         throw new Error(`not seen in ${timeoutMs} ms: ${what}\n${complaints.join("\n")}\n${String(text)}`, { cause: error });
       }
     },
