@@ -48,8 +48,12 @@ export function pairedRatios(results: Results, figure: Figure, candidate: Candid
     .filter(Number.isFinite);
 }
 
-export function localShares(results: Results, part: RegionPart, candidate: CandidateId): number[] {
-  return runsOf(results, part, underWrites.bounded, candidate).flatMap(({ localShare }) => localShare ?? []);
+/** Over all rounds together. Reads fall back in bursts, which the median of the rounds would hide. Empty if it was not measured. */
+export function pooledLocalShare(results: Results, part: RegionPart, candidate: CandidateId): number[] {
+  const runs = runsOf(results, part, underWrites.bounded, candidate);
+  const local = runs.reduce((sum, { requests, localShare = 0 }) => sum + requests * localShare, 0);
+  const all = runs.reduce((sum, { requests }) => sum + requests, 0);
+  return all === 0 ? [] : [local / all];
 }
 
 /** The p50 of each run, divided by that of the local reads in the same turn. */

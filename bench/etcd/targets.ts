@@ -3,11 +3,11 @@ import type { Target } from "../paired/report.ts";
 import {
   bytesPerKey,
   type Figure,
-  localShares,
   multipleOfLimit,
   multiplesOfLocal,
   type Percentile,
   pairedRatios,
+  pooledLocalShare,
   rateOf,
   singleCpu,
   singleP50,
@@ -20,7 +20,7 @@ export type Goal = Target & {
   readonly title: string;
   /** What the figure is divided by. */
   readonly reference: string;
-  /** One for each round. None if it was not measured. */
+  /** One for each round, or one for all rounds together. None if it was not measured. */
   ratios(results: Results, candidate: CandidateId): number[];
 };
 
@@ -66,7 +66,7 @@ function boundedReads(part: RegionPart): Goal[] {
       reference: "all such reads",
       bound: "at least",
       ratio: 0.98,
-      ratios: (results, candidate) => localShares(results, part, candidate),
+      ratios: (results, candidate) => pooledLocalShare(results, part, candidate),
     },
     {
       title: `${title}: p50`,

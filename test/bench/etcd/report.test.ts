@@ -99,6 +99,11 @@ describe("the report", () => {
     );
   });
 
+  test("judges the share of local reads over all rounds, and not by their median", () => {
+    const runs = [1, 1, 0.7].map((localShare, round) => ({ ...regionRunOf(null, "region-read-bounded", round, [1, 1, 1]), localShare }));
+    assertHasRows(resultsOf(runs), "served locally | all such reads | 0.90 | at least 0.98: missed |");
+  });
+
   test("shows failed requests, also those of a warm-up, and incidents", () => {
     const results = resultsOf([runOf("epoxy", "batch", "warm-up", { failed: 7, firstError: "429 a|b\nc" })], { incidents: ["dc-1 died"] });
     assertHasRows(results, "| machine, batch, warm-up | Epoxy | 429 a\\|b c | 7 |", "**Incident.** dc-1 died");
