@@ -16,7 +16,8 @@ export const leases: Actor = async (work) => {
   return async (client) => {
     await checkExpiry(client);
     const stored = await listing(work.stack, client, work.prefix);
-    for (const key of revoked) if (stored.has(key)) work.stack.violation(`${key} exists after its lease was revoked`);
+    for (const key of revoked.filter((each) => stored.has(each)))
+      work.stack.violation(`${key} is ${JSON.stringify(stored.get(key))} after its lease was revoked`);
   };
 };
 
