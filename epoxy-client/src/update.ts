@@ -38,8 +38,9 @@ const maxAttemptsDefault = 1_000;
 export function createUpdate({ readKey, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
   /**
    * Atomically replaces the value of a key with one that `change` computes from it. `change` runs again for each attempt, so it must have
-   * no side effects. Returns the key with its new value. The key keeps its lease.
-   * @throws NothingHappened `leaseNotFound` if that lease has expired or was revoked
+   * no side effects. Returns the key with its new value. The key keeps its lease. A key that was deleted with its lease is absent like
+   * any other, so it is created without one unless `lease` is given.
+   * @throws NothingHappened `leaseNotFound` if the lease to attach has expired or was revoked
    * @throws NothingHappened `preconditionFailed` if other clients changed the key during every attempt
    * @throws OutcomeUnknown if the new value may have been written: read the key before you repeat the call
    */

@@ -95,6 +95,21 @@ test("the key keeps its lease, also one that it got during the update, and can b
   assert.equal(await client.get("worker"), null);
 });
 
+test("a key whose lease ends during the update is created without one, unless the function keeps it absent or names the lease", async (t) => {
+  const { urlOf } = await virtualDatacenters(t);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const updateWhileRevoking = async (key: string, change, namesLease = false) => {
+    const lease = await client.lease({ ttlMs: 600_000 });
+    await client.put(key, "0", { lease });
+    return client.update(key, (value) => lease.revoke().then(() => change(value)), namesLease ? { lease } : {});
+  };
+  await updateWhileRevoking("created", plusOne);
+  assert.deepEqual(await client.get("created"), { key: "created", value: "1", version: 3 });
+  await updateWhileRevoking("absent", (value) => (value === null ? null : plusOne(value)));
+  await assert.rejects(updateWhileRevoking("named", plusOne, true), { code: "leaseNotFound" });
+  assert.deepEqual([await client.get("absent"), await client.get("named")], [null, null]);
+});
+
 test("a current server's rejection does not advise an upgrade", async (t) => {
   const { client } = await connect(t);
   await assert.rejects(client.add("n", 1, { min: 5, max: 1 }), { message: /^commands\[0\]\.min must be at most max, which is 1$/ });

@@ -35,9 +35,14 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
     stack.count("lease: key checked");
     if (read.value?.lease !== lease.id) stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
   };
+  // The lease may expire during a fault. Writing the key then would create it anew, without a lease that a revocation could end.
+  const updateIfPresent = (value: unknown, next: string) => {
+    stack.count(value === null ? "lease: update after expiry" : "lease: update");
+    return value === null ? null : next;
+  };
   if ((await attempt(client.put(key, "held", { lease }))).status === "ok") {
     for (let left = reads; left > 0 && (await work.rest(1_500)); left--) {
-      if (work.rng.chance(0.2)) await attempt(client.update(key, () => `updated ${left}`));
+      if (work.rng.chance(0.2)) await attempt(client.update(key, (value) => updateIfPresent(value, `updated ${left}`)));
       await expectKey("after it was written");
     }
     const ended = await attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
