@@ -38,6 +38,7 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
   // The lease may expire during a fault. Writing the key then would create it anew, without a lease that a revocation could end.
   const updateIfPresent = (value: unknown, next: string) => {
     stack.count(value === null ? "lease: update after expiry" : "lease: update");
+    if (value === null && lease.isSure()) stack.violation(`an update found ${key} absent, while its lease is valid`);
     return value === null ? null : next;
   };
   if ((await attempt(client.put(key, "held", { lease }))).status === "ok") {
