@@ -38,9 +38,9 @@ const maxAttemptsDefault = 1_000;
 export function createUpdate({ readKey, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
   /**
    * Atomically replaces the value of a key with one that `change` computes from it. `change` runs again for each attempt, so it must have
-   * no side effects. Returns the key with its new value. The key keeps its lease. A key that was deleted with its lease is absent like
-   * any other, so it is created without one unless `lease` is given.
-   * @throws NothingHappened `leaseNotFound` if the lease to attach has expired or was revoked
+   * no side effects. Returns the key with its new value. The key keeps its lease, even if it is deleted between two attempts. A key
+   * that is absent from the start is created without one, unless `lease` is given.
+   * @throws NothingHappened `leaseNotFound` if that lease has expired or was revoked
    * @throws NothingHappened `preconditionFailed` if other clients changed the key during every attempt
    * @throws OutcomeUnknown if the new value may have been written: read the key before you repeat the call
    */
@@ -56,11 +56,14 @@ export function createUpdate({ readKey, put, delete: remove }: Operations, timeo
     const left = () => ({ timeoutMs: deadlineMs - runtime.nowMs(), signal });
     const givenLease = leaseOf(options).lease;
     let found: State = await readKey(key, { timeoutMs, signal });
+    let keptLease: string | undefined;
     for (let attempt = 1; ; attempt++) {
       const { value, version } = found;
+      // The key may be absent because its lease has ended. Writing it without that lease would make it permanent.
+      if (value !== null) keptLease = found.lease;
       const given = await change(value);
       const next = (given === null ? null : wireOf(given, "the result of update's function")) as UpdateResponse<Next>["value"];
-      const lease = next === null ? undefined : (givenLease ?? found.lease);
+      const lease = next === null ? undefined : (givenLease ?? keptLease);
       const entry = { key: toWire(key), value: next, ...(lease === undefined ? {} : { lease }) };
       if (areSame(next, value) && lease === found.lease) return { ...entry, version };
       const condition = { ...left(), ifVersion: value === null ? null : version };

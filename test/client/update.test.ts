@@ -95,7 +95,7 @@ test("the key keeps its lease, also one that it got during the update, and can b
   assert.equal(await client.get("worker"), null);
 });
 
-test("a key whose lease ends during the update is created without one, unless the function keeps it absent or names the lease", async (t) => {
+test("a key whose lease ends during the update does not become permanent", async (t) => {
   const { urlOf } = await virtualDatacenters(t);
   const client = virtualClient(t, { endpoints: [urlOf(1)] });
   const updateWhileRevoking = async (key: string, change, namesLease = false) => {
@@ -103,11 +103,19 @@ test("a key whose lease ends during the update is created without one, unless th
     await client.put(key, "0", { lease });
     return client.update(key, (value) => lease.revoke().then(() => change(value)), namesLease ? { lease } : {});
   };
-  await updateWhileRevoking("created", plusOne);
-  assert.deepEqual(await client.get("created"), { key: "created", value: "1", version: 3 });
-  await updateWhileRevoking("absent", (value) => (value === null ? null : plusOne(value)));
+  await assert.rejects(updateWhileRevoking("kept", plusOne), { name: "NothingHappened", code: "leaseNotFound" });
   await assert.rejects(updateWhileRevoking("named", plusOne, true), { code: "leaseNotFound" });
-  assert.deepEqual([await client.get("absent"), await client.get("named")], [null, null]);
+  assert.equal((await updateWhileRevoking("absent", (value) => (value === null ? null : plusOne(value)))).value, null);
+  assert.deepEqual(await Promise.all(["kept", "named", "absent"].map((key) => client.get(key))), [null, null, null]);
+});
+
+test("a leased key that is deleted during the update is created again with its lease", async (t) => {
+  const { urlOf } = await virtualDatacenters(t);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const lease = await client.lease({ ttlMs: 600_000 });
+  await client.put("worker", "5", { lease });
+  await client.update("worker", (value) => client.delete("worker").then(() => plusOne(value)));
+  assert.deepEqual(await client.get("worker"), { key: "worker", value: "1", version: 3, lease: lease.id });
 });
 
 test("a current server's rejection does not advise an upgrade", async (t) => {

@@ -15,6 +15,7 @@ test("the real client, routes and replicas keep their promises under faults", as
     "burst: info",
     "deletePrefix: ok",
     "lock: handover",
+    "lease: ended during an update",
     "cache: checked",
     "bounded get: local",
     "fault: pause",

@@ -35,22 +35,37 @@ async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: 
     stack.count("lease: key checked");
     if (read.value?.lease !== lease.id) stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
   };
-  // The lease may expire during a fault. Writing the key then would create it anew, without a lease that a revocation could end.
-  const updateIfPresent = (value: unknown, next: string) => {
-    stack.count(value === null ? "lease: update after expiry" : "lease: update");
-    if (value === null && lease.isSure()) stack.violation(`an update found ${key} absent, while its lease is valid`);
-    return value === null ? null : next;
-  };
   if ((await attempt(client.put(key, "held", { lease }))).status === "ok") {
     for (let left = reads; left > 0 && (await work.rest(1_500)); left--) {
-      if (work.rng.chance(0.2)) await attempt(client.update(key, (value) => updateIfPresent(value, `updated ${left}`)));
+      if (work.rng.chance(0.2)) await updateLeased(work, client, key, lease.isValid);
       await expectKey("after it was written");
     }
-    const ended = await attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
+    const ending = attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
+    const [ended] = await Promise.all([ending, work.rng.chance(0.5) && updateLeased(work, client, key, () => false)]);
     stack.count(`endLease: ${ended.status}`);
     if (ended.status === "fail") await work.rest(4_000).then(() => expectKey("after endLease ended with NothingHappened"));
   }
   return (await attempt(lease.end())).status === "ok";
+}
+
+/**
+ * Races with the expiry or revocation of the key's lease, and the final check finds a key that has outlived it. An update rightly creates
+ * a permanent key if its first read finds none, so only then does the function leave the key absent.
+ */
+async function updateLeased(work: Work, client: Client, key: string, mustExist: () => boolean): Promise<void> {
+  const { stack } = work;
+  let wasPresent = false;
+  const change = async (value: unknown) => {
+    if (value === null && mustExist()) stack.violation(`an update found ${key} absent, while its lease is valid`);
+    if (value === null && wasPresent) stack.count("lease: ended during an update");
+    wasPresent ||= value !== null;
+    await work.rest(500);
+    return wasPresent ? `updated at ${stack.runtime.nowMs()}` : null;
+  };
+  const updated = await attempt(client.update(key, change));
+  stack.count(`lease: update ${updated.status}`);
+  if (updated.status === "ok" && updated.value.value !== null && updated.value.lease === undefined)
+    stack.violation(`an update wrote ${key} without its lease`);
 }
 
 /** Guards against a hang only: a healed cluster deletes a key within its TTL and 5 s. */
