@@ -16,7 +16,9 @@ import {
   isBase64,
   isEmpty,
   isObject,
+  withoutLineBreaks,
 } from "./entry-formats.ts";
+import { EtcdPages } from "./etcd-pages.ts";
 import { InputError } from "./input-error.ts";
 
 /** A top-level JSON value of a file, and the line where it begins. `isLine`: it fills exactly one line, as in JSON lines. */
@@ -36,17 +38,20 @@ const SAMPLES_MAX = 1_000;
 const RESPONSE_FIELDS = ["header", "kvs", "more", "count"];
 /** The value of a semaphore's key (spec/LEASES.md step 19). It has no lease, but writing it would break a lock of the same name. */
 const SEMAPHORE_MARKER = /^epoxy-semaphore:[1-9]\d*$/;
+/** The key of a holder or a waiter (spec/LEASES.md step 18), which only its lease would delete. */
+const SLOT_OR_QUEUE_ENTRY = /.\/\.lock\/(slot\/\d{3}|queue\/\d{8})$/s;
+/** The first line of the output of `base64` or `openssl base64`. */
+const WRAPPED_BASE64 = /^(.{76}|.{64})\r?\n/;
 
 /** Call `decode` with each value of one file, and then `finish`. No entry may be written before `finish` has returned. */
 export class EntryDecoder {
   readonly #options: DecodeOptions;
   #format: EntryFormat | undefined;
-  readonly #counts = { leased: 0, markers: 0, flags: 0, namespaced: 0, folders: 0, missing: 0, withoutValues: 0 };
+  readonly #counts = { leased: 0, markers: 0, slots: 0, locks: 0, flags: 0, namespaced: 0, folders: 0, omitted: 0, withoutValues: 0 };
   /** The evidence that entries in Epoxy's format are really Consul's or etcd's, with the identifying fields removed. */
-  readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false };
+  readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false, isWrapped: false };
   readonly #namespaces = { byKey: new Map<string, string | null>(), first: undefined as string | null | undefined, areSeveral: false };
-  /** The keys that the last etcd response left for the next page. */
-  #remaining = 0;
+  readonly #pages = new EtcdPages();
   #hasRevisions = false;
   /** etcd entries without a lease and outside of a response, and whether any entry there has a value. */
   readonly #bare = { keys: 0, hasValue: false };
@@ -70,8 +75,8 @@ export class EntryDecoder {
 
   /** @returns warnings about what is not imported. @throws InputError if the file as a whole is ambiguous or incomplete */
   finish(): string[] {
-    const { leased, markers, flags, namespaced, folders } = this.#counts;
-    const missing = this.#counts.missing + this.#remaining;
+    const { leased, markers, slots, locks, flags, namespaced, folders, omitted } = this.#counts;
+    const { missing, continued } = this.#pages;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
     if (missing > 0 && !this.#options.allowIncomplete)
       throw new InputError(
@@ -81,11 +86,11 @@ export class EntryDecoder {
       throw new InputError(
         `${withoutValues} keys have no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
       );
-    const { samples, isPossible, isLikely, isInArray, isBeyondLines } = this.#base64;
+    const { samples, isPossible, isLikely, isInArray, isBeyondLines, isWrapped } = this.#base64;
     const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && isPossible && samples > 0;
     const choices = "--format consul (values are base64), --format etcd (keys and values are) or --format epoxy (both are text)";
-    // JSON lines are what `epoxy export` writes, so they are never refused for their values.
-    if (mayBeBase64 && (isInArray || (isBeyondLines && isLikely)))
+    // JSON lines are what `epoxy export` writes, so they are never refused for their values. Wrapped base64 may be meant as text.
+    if (mayBeBase64 && !isWrapped && (isInArray || (isBeyondLines && isLikely)))
       throw new InputError(`its format is ambiguous, because every value is valid base64. Give ${choices}`);
     const [owner, field] = this.#format === "consul" ? ["session", "Session"] : ["lease", "lease"];
     const warnings: readonly (readonly [number | boolean, string])[] = [
@@ -94,12 +99,18 @@ export class EntryDecoder {
         `${leased} keys with a ${owner} left out: their owners write them. To keep such a key for good, take "${field}" out of its entry.`,
       ],
       [markers, `${markers} keys of semaphores left out: their holders write them.`],
+      [slots, `${slots} keys are slots or queue entries of locks, but have no lease: they block their locks until they are deleted.`],
+      [locks, `${locks} keys of Consul's locks and semaphores left out: their holders write them. To keep such a key, set its flags to 0.`],
       [flags, `The flags of ${flags} keys are not kept: Epoxy has no flags.`],
       [namespaced, `The namespaces and partitions of ${namespaced} keys are not kept: Epoxy has one key space.`],
       [folders, `${folders} folder entries become keys with an empty value: Epoxy has no folders.`],
       [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
       [missing, `The export is truncated: etcd reports ${missing} more keys.`],
-      [withoutValues, `${withoutValues} keys have no value in the export, and get an empty one.`],
+      [
+        continued,
+        `${continued} truncated responses are followed by what looks like their next page. A response does not name its range, so compare the number of keys with etcd's.`,
+      ],
+      [withoutValues + omitted, `${withoutValues + omitted} keys have no value in the export, and get an empty one.`],
       [mayBeBase64 && isLikely, `Every value looks like base64, but is taken as text. To decide, give ${choices}.`],
     ];
     return warnings.flatMap(([applies, text]) => (applies ? [text] : []));
@@ -109,7 +120,8 @@ export class EntryDecoder {
     if (!isObject(json)) throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
     if (isObject(json["header"]) || "kvs" in json) return this.#response(json);
     const format = this.#options.format ?? this.#settle(formatOf(json));
-    const entry = format === "epoxy" ? this.#epoxy(json) : format === "consul" ? this.#consul(fromConsul(json)) : this.#etcd(json);
+    if (format === "consul") return [this.#consul(fromConsul(json))];
+    const entry = format === "epoxy" ? this.#epoxy(json) : this.#etcd(json);
     if (format === "etcd") {
       this.#bare.keys += Number(!entry.isLeased);
       this.#bare.hasValue ||= !isEmpty(entry.value);
@@ -129,7 +141,9 @@ export class EntryDecoder {
     if (entry.isLeased) this.#counts.leased++;
     // Keys that are left out need not fit.
     if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);
-    if (entry.isLeased || typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
+    if (entry.isLeased) return entry;
+    if (typeof entry.key === "string" && SLOT_OR_QUEUE_ENTRY.test(entry.key)) this.#counts.slots++;
+    if (typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
     this.#counts.markers++;
     return { ...entry, isLeased: true };
   }
@@ -139,17 +153,24 @@ export class EntryDecoder {
     const { key, value, isLeased } = entry;
     const evidence = this.#base64;
     if (!evidence.isPossible || value === "") return entry;
-    if (isLeased || typeof key !== "string" || typeof value !== "string" || !isBase64(value)) evidence.isPossible = false;
-    else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX) evidence.isLikely = looksEncoded(value);
+    const text = typeof value === "string" && WRAPPED_BASE64.test(value) ? withoutLineBreaks(value) : value;
+    evidence.isWrapped ||= text !== value;
+    if (isLeased || typeof key !== "string" || typeof text !== "string" || !isBase64(text)) evidence.isPossible = false;
+    else if (!evidence.isLikely && evidence.samples++ < SAMPLES_MAX) evidence.isLikely = looksEncoded(text);
     return entry;
   }
 
   #consul(entry: ConsulEntry): Entry {
-    const { key, value, isLeased, hasFlags, namespace } = entry;
-    if (isLeased) return entry;
+    const { key, value, isLeased, hasFlags, hasValue, isLock, namespace } = entry;
+    if (isLeased) return this.#checked(entry);
+    if (isLock) {
+      this.#counts.locks++;
+      return { ...entry, isLeased: true };
+    }
     if (hasFlags) this.#counts.flags++;
     if (namespace !== null) this.#counts.namespaced++;
     if (key.endsWith("/") && isEmpty(value)) this.#counts.folders++;
+    else if (!hasValue) this.#counts.omitted++;
     const seen = this.#namespaces;
     if (seen.first === undefined) seen.first = namespace;
     seen.areSeveral ||= namespace !== seen.first;
@@ -158,7 +179,7 @@ export class EntryDecoder {
       throw new InputError(`its key is also in another namespace or partition, and one would overwrite the other. ${advice}`);
     if (seen.byKey.size < NAMESPACED_KEYS_MAX) seen.byKey.set(key, namespace);
     else if (seen.areSeveral) throw new InputError(`a file with several namespaces has at most ${NAMESPACED_KEYS_MAX} keys. ${advice}`);
-    return entry;
+    return this.#checked(entry);
   }
 
   #etcd(fields: Fields): Entry {
@@ -180,9 +201,7 @@ export class EntryDecoder {
         return this.#checked(this.#etcd(each));
       }),
     );
-    // The next page counts the keys that remained, and one more if it begins with the last key of the previous page.
-    if (count !== this.#remaining && count !== this.#remaining + 1) this.#counts.missing += this.#remaining;
-    this.#remaining = response["more"] === true ? Math.max(1, count - kvs.length) : 0;
+    this.#pages.add(entries, count, response["more"] === true);
     if (entries.every(({ value }) => isEmpty(value))) this.#counts.withoutValues += entries.filter(({ isLeased }) => !isLeased).length;
     return entries;
   }

@@ -39,8 +39,18 @@ export function fromEpoxy(fields: Fields): Entry {
   return { key: bytesOf(key, "key"), value: bytesOf(value, "value"), isLeased: lease !== undefined };
 }
 
-/** `namespace` includes the admin partition, and is null if the entry names neither. */
-export type ConsulEntry = Entry & { readonly key: string; readonly hasFlags: boolean; readonly namespace: string | null };
+export type ConsulEntry = Entry & {
+  readonly key: string;
+  readonly hasFlags: boolean;
+  readonly hasValue: boolean;
+  /** The key belongs to a lock or a semaphore. An export records no sessions, so only the flags show that. */
+  readonly isLock: boolean;
+  /** It includes the admin partition, and is null if the entry names neither. */
+  readonly namespace: string | null;
+};
+
+/** `LockFlagValue` and `SemaphoreFlagValue` of Consul's client libraries, rounded as `JSON.parse` rounds them. */
+const CONSUL_LOCK_FLAGS = [0x2ddccbc058a50c18n, 0xe0f69a2baa414de0n].map(Number);
 
 /** Decodes an entry of `consul kv export`, or of the HTTP API, which capitalizes its fields. @throws InputError */
 export function fromConsul(fields: Fields): ConsulEntry {
@@ -51,10 +61,12 @@ export function fromConsul(fields: Fields): ConsulEntry {
   if (typeof flags !== "number") throw new InputError("flags must be a number");
   return {
     key,
-    // The HTTP API returns null for an empty value.
-    value: base64Of(value === null ? "" : value, "value", "Consul"),
+    // The HTTP API returns null for an empty value, and a hand-made file may omit it.
+    value: base64Of(value ?? "", "value", "Consul"),
     isLeased: Boolean(fields["Session"]),
     hasFlags: flags !== 0,
+    hasValue: value !== undefined,
+    isLock: CONSUL_LOCK_FLAGS.includes(flags),
     namespace: namespace || partition ? JSON.stringify([partition || "default", namespace || "default"]) : null,
   };
 }
@@ -93,6 +105,11 @@ export function isBase64(text: string): boolean {
   return /^(|[A-Za-z\d+/]{4}|[A-Za-z\d+/]{2}[AEIMQUYcgkosw048]=|[A-Za-z\d+/][AQgw]==)$/.test(text.slice(-4));
 }
 
+/** The `base64` command wraps its output. Go's decoder, which Consul and etcd use, ignores the line breaks. */
+export function withoutLineBreaks(base64: string): string {
+  return base64.replace(/[\r\n]+/g, "");
+}
+
 export function isObject(json: unknown): json is Fields {
   return typeof json === "object" && json !== null && !Array.isArray(json);
 }
@@ -111,8 +128,9 @@ function bytesOf(json: unknown, name: string): EntryBytes {
 }
 
 function base64Of(json: unknown, name: string, writer: string): EntryBytes {
-  if (typeof json === "string" && isBase64(json)) return { base64: json };
-  throw new InputError(`${name} must be base64, as ${writer} writes it. If it was decoded, keep only the fields "key" and "value"`);
+  const base64 = typeof json === "string" ? withoutLineBreaks(json) : null;
+  if (base64 !== null && isBase64(base64)) return { base64 };
+  throw new InputError(`${name} must be base64, as ${writer} writes it, with padding (RFC 4648 section 4). If it is plain text, encode it`);
 }
 
 function onlyFields(fields: Fields, known: readonly string[]): void {

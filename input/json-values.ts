@@ -7,6 +7,12 @@ import { type Line, LineTooLong, linesOf } from "./lines.ts";
 
 /** The maximum size of one value in UTF-8. Parsing takes several times as much memory. */
 const JSON_BYTES_MAX = 64 * 1024 * 1024;
+/** `JSON.parse` needs 20 times the memory of nested brackets or empty objects, so both are bounded before it runs. */
+const DEPTH_MAX = 100;
+/** The smallest entry with its comma, `{"key":"YQ=="},`. A value of the maximum size holds no more objects than such entries. */
+const ENTRY_BYTES_MIN = 15;
+/** A shorter line is cheap to parse, whatever its shape. */
+const UNCHECKED_LINE_MAX = 1_024;
 /** Short lines are joined in groups, because a string for each would take several times the memory of its text. */
 const PARTS_MAX = 4_096;
 
@@ -19,6 +25,8 @@ type Open = {
   bytes: number;
   endLine: number;
   depth: number;
+  /** The number of objects and arrays so far. */
+  containers: number;
   last: string;
 };
 
@@ -29,7 +37,7 @@ export async function* jsonValuesOf(chunks: AsyncIterable<Uint8Array>, bytesMax 
     for await (const lines of linesOf(chunks, bytesMax)) {
       const values: JsonValue[] = [];
       for (const line of lines) {
-        const json: unknown = open === null ? wholeLine(line.text) : undefined;
+        const json: unknown = open === null ? wholeLine(line, bytesMax) : undefined;
         if (json !== undefined) values.push({ json, line: line.number, isLine: true });
         else open = split(line, open, values, bytesMax);
       }
@@ -41,15 +49,20 @@ export async function* jsonValuesOf(chunks: AsyncIterable<Uint8Array>, bytesMax 
   if (open !== null) yield [parsed(open)];
 }
 
-/** The fast path for JSON lines. undefined: the line is not exactly one value. */
-function wholeLine(text: string): unknown {
+/** The fast path for JSON lines. undefined: the line is not exactly one value. @throws InputError */
+function wholeLine({ number, text }: Line, bytesMax: number): unknown {
   // An exception for each pretty-printed object would cost more than parsing it.
   if (!/[}\]]/.test(text.trimEnd().slice(-1))) return undefined;
+  if (text.length > UNCHECKED_LINE_MAX) scan(text, 0, openAt(number, 0), bytesMax);
   try {
     return JSON.parse(text);
   } catch {
     return undefined;
   }
+}
+
+function openAt(line: number, column: number): Open {
+  return { line, column, text: "", parts: [], bytes: 0, endLine: line, depth: 0, containers: 0, last: "" };
 }
 
 /** Adds the values that end in this line to `values`, and returns the one that continues in the next. */
@@ -59,9 +72,9 @@ function split({ number, text }: Line, before: Open | null, values: JsonValue[],
     if (open === null) {
       while (at < text.length && " \t\r\ufeff".includes(text.charAt(at))) at++;
       if (at === text.length) return null;
-      open = { line: number, column: at, text: "", parts: [], bytes: 0, endLine: number, depth: 0, last: "" };
+      open = openAt(number, at);
     }
-    const end = scan(text, at, open);
+    const end = scan(text, at, open, bytesMax);
     const part = text.slice(at, end ?? text.length);
     open.bytes += number - open.endLine + utf8Length(part);
     if (open.bytes > bytesMax) throw tooLarge(open.line, bytesMax);
@@ -78,13 +91,17 @@ function split({ number, text }: Line, before: Open | null, values: JsonValue[],
 /**
  * Finds where the open value ends, or returns null if it continues in the next line. The value also ends with this line if it cannot be
  * JSON, so that one truncated line is reported as such and the rest of the file is not buffered.
+ *
+ * @throws InputError
  */
-function scan(text: string, start: number, open: Open): number | null {
+function scan(text: string, start: number, open: Open, bytesMax: number): number | null {
   for (let at = start; at < text.length; at++) {
     const char = text.charAt(at);
     if (char === " " || char === "\t" || char === "\r") continue;
     if (char === "{" || char === "[") {
       if (open.depth++ > 0 && !"[,:".includes(open.last)) return text.length;
+      open.containers++;
+      checkShape(open, bytesMax);
     } else if (open.depth === 0) return text.length;
     else if (char === '"') {
       for (at++; at < text.length && text[at] !== '"'; at++) if (text[at] === "\\") at++;
@@ -93,6 +110,13 @@ function scan(text: string, start: number, open: Open): number | null {
     open.last = char;
   }
   return null;
+}
+
+function checkShape({ line, depth, containers }: Open, bytesMax: number): void {
+  const containersMax = Math.floor(bytesMax / ENTRY_BYTES_MIN);
+  if (depth <= DEPTH_MAX && containers <= containersMax) return;
+  const cause = depth > DEPTH_MAX ? `is nested more than ${DEPTH_MAX} levels deep` : `has more than ${containersMax} objects and arrays`;
+  throw new InputError(`line ${line}: the JSON value ${cause}, so it is not an export. Check that it is the right file`);
 }
 
 function parsed({ text: start, parts, line, column }: Open): JsonValue {

@@ -1,8 +1,10 @@
 /** Import files from bytes to entries: compression, encodings, layouts of JSON, and the formats of Epoxy, Consul and etcd. */
 import assert from "node:assert/strict";
+import { Readable } from "node:stream";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
+import { numberedKey } from "../../epoxy-client/src/lock-keys.ts";
 import { type DecodeOptions, EntryDecoder } from "../../input/entries.ts";
 import { type EntryBytes, isBase64 } from "../../input/entry-formats.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";
@@ -115,11 +117,75 @@ test("incomplete output of etcd is imported only on request, with a warning", as
   assert.deepEqual((await read(compact(keysOnly), { allowIncomplete: true })).written, { a: "", b: "" });
 });
 
+const lacksOne = { header, kvs: [kv("m", "1")], more: true, count: 2 };
+
+test("pages of etcd may overlap by one key, and are joined with a warning, since they do not name their range", async () => {
+  for (const kvs of [[kv("n", "2")], [kv("m", "1"), kv("n", "2")]]) {
+    const { written, warnings } = await read(compact(lacksOne, { header, kvs, count: kvs.length }));
+    assert.deepEqual(written, { m: "1", n: "2" });
+    assert.match(warnings, /1 truncated responses are followed by what looks like their next page/);
+  }
+});
+
+test("a hand-made Consul file may wrap its base64 and omit values", async () => {
+  const value = "port: 8080\n".repeat(10);
+  for (const lineBreak of ["\n", "\r\n"]) {
+    const entry = { key: "a", value: btoa(value).replace(/.{1,76}/g, `$&${lineBreak}`) };
+    assert.deepEqual(await read(pretty([{ ...entry, flags: 0 }])), { written: { a: value }, warnings: "" });
+    const asText = await read(pretty([entry]));
+    assert.deepEqual(asText.written, { a: entry.value });
+    assert.match(asText.warnings, /looks like base64/);
+  }
+  const { written, warnings } = await read(compact(["a/", "a/b"].map((key) => ({ key, flags: 0 }))));
+  assert.deepEqual(written, { "a/": "", "a/b": "" });
+  assert.match(warnings, /^1 folder entries .*\n1 keys have no value in the export/);
+});
+
+test("the keys of Consul's locks and semaphores are left out", async () => {
+  const entry = (key: string, flags: string) => `{"key":"${key}","flags":${flags},"value":""}`;
+  const file = `[${entry("lock/.lock", "3304740253564472344")},${entry("semaphore/.lock", "16210313421097356768")},${entry("a", "0")}]`;
+  const { written, warnings } = await read(file);
+  assert.deepEqual(written, { a: "" });
+  assert.match(warnings, /^2 keys of Consul's locks and semaphores left out[^\n]*$/);
+});
+
+test("a slot or a queue entry without a lease is imported with a warning", async () => {
+  const keys = [numberedKey("job", "slot", 1), numberedKey("job", "queue", 1), "job/.lock/slot/notes"];
+  const { written, warnings } = await read(compact(...keys.map((key) => ({ key, value: "{}" }))));
+  assert.deepEqual(Object.keys(written), keys);
+  assert.match(warnings, /^2 keys are slots or queue entries of locks, but have no lease/);
+});
+
 const gzipped = gzipSync(compact(...own));
+
+test("zero padding may end a gzip file, but data after it is refused", async () => {
+  const large = gzipSync(compact(...own).repeat(500));
+  for (const member of [gzipped, large])
+    for (const chunkBytes of [7, member.length, member.length + 512, 65_536]) {
+      const padded = Buffer.concat([member, Buffer.alloc(512)]);
+      assert.deepEqual((await read(padded, { chunkBytes })).written, data);
+      await assert.rejects(read(Buffer.concat([padded, gzipped]), { chunkBytes }), /continues after zero padding/);
+    }
+});
+
+test("nesting and the number of objects are checked before a value is parsed", async (t) => {
+  const parse = t.mock.method(JSON, "parse");
+  const shapes = [
+    ["[".repeat(50_000) + "]".repeat(50_000), /line 1: .*nested more than 100 levels/],
+    ['{"a":\n'.repeat(50_000), /line 1: .*nested more than 100 levels/],
+    [`[${"{},".repeat(300_000)}{}]`, /line 1: .*more than 69905 objects and arrays/],
+  ] as const;
+  for (const [text, cause] of shapes) await assert.rejects(jsonValuesOf(Readable.from([Buffer.from(text)]), 2 ** 20).next(), cause);
+  assert.equal(parse.mock.calls.filter((call) => call.arguments[0].length > 1_000).length, 0);
+});
+
 const inNamespace = (namespace: string) => ({ key: "a", flags: 0, value: "", namespace });
 const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [compact(truncated), /truncated: etcd reports 4 more keys/],
   [compact(truncated, { header, kvs: [kv("z", "1")], count: 1 }), /truncated: etcd reports 4 more keys/],
+  // Other ranges, whose counts happen to fit.
+  [compact(lacksOne, { header, kvs: [kv("a", "1")], count: 1 }), /truncated: etcd reports 1 more keys/],
+  [compact(lacksOne, { header, kvs: [kv("y", "1"), kv("z", "1")], count: 2 }), /truncated: etcd reports 1 more keys/],
   [compact({ header, kvs, count: 4 }, keysOnly), /2 keys have no value.*--keys-only/, { format: "etcd" }],
   [compact(...keysOnly.kvs), /2 keys have no value/],
   [compact({ header, count: 4 }), /only the number of keys/],
@@ -130,7 +196,7 @@ const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [compact([{ Key: "a", Value: "text" }]), /line 1: entry 1: .*--format consul/],
   [compact([consul[0], { key: "b", value: "MQ==" }]), /entry 2: it is in the format "epoxy"/],
   [compact([{ key: "a", flags: 0, value: "not base64" }]), /value must be base64, as Consul/],
-  [compact([{ key: "a", flags: 0 }]), /value must be base64/],
+  [compact([{ key: "a", flags: 0, value: "MQ" }]), /value must be base64.*with padding.* If it is plain text, encode it$/],
   [compact([inNamespace("one")], [inNamespace("two")]), /line 2: entry 1: its key is also in another namespace/],
   [compact({ header, kvs: [kv("k".repeat(1_025), "1")] }), /entry 1: key must be 1 to 1024 bytes, it has 1025/],
   [compact({ header, kvs: [kv("a", "v".repeat(2 ** 20 + 1))] }), /value has 1048577 bytes/],
