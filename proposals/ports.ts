@@ -75,8 +75,9 @@ export type Store = {
   /** Like `read`, but returns null for records too large to be tombstones, and reads only their first bytes. */
   readShort<K extends RecordKind>(kind: K, ids: readonly string[]): Promise<(Records[K] | null)[]>;
   /**
-   * Reads through the cache, so the records may be stale. They stay cached for a transaction that will write them soon. Unlike a
-   * transaction's loads, these do not train the miss predictor (store/miss-predictor.ts).
+   * Reads through the cache, so the records may be stale, but they are never speculative: the store has had each of them. They stay cached
+   * for a transaction that will write them soon. Unlike a transaction's loads, these do not train the miss predictor
+   * (store/miss-predictor.ts).
    */
   readCached<K extends RecordKind>(kind: K, ids: readonly string[]): Promise<(Records[K] | null)[]>;
   /**

@@ -29,6 +29,13 @@ export const GUESSED_ABSENT: CacheEntry = {
   generation: 0,
 };
 
+/** The entry itself if it is confirmed, or else the newest confirmed one that it was built on. Undefined if that is not known. */
+export function lastConfirmed(entry: CacheEntry | undefined): CacheEntry | undefined {
+  let last = entry;
+  while (last !== undefined && !last.confirmed) last = last.builtOn ?? undefined;
+  return last === GUESSED_ABSENT ? undefined : last;
+}
+
 export type Cache = {
   get(kind: RecordKind, id: string): CacheEntry | undefined;
   /** @param before what `get` has just found under this id; GUESSED_ABSENT: nothing. Then the entry to replace is not searched for again */

@@ -14,7 +14,7 @@ const ABSENT = { tag: null, record: null };
 
 type Wanted = { readonly ref: RecordRef; readonly name: string; resolve(entry: CacheEntry): void; reject(error: unknown): void };
 export type Loader = {
-  /** @throws CorruptRecord, EpoxyError notReady */
+  /** The record as the backend has it. @throws CorruptRecord, EpoxyError notReady */
   load(ref: RecordRef): Promise<CacheEntry>;
   /** Records loaded so far. */
   count(): number;
@@ -52,9 +52,8 @@ export function createLoader({
       try {
         const entry = entryOf(one, found[i] ?? null);
         // A transaction of this process may have put a newer record in the cache meanwhile.
-        const newer = cache.get(ref.kind, ref.id);
-        if (newer === undefined) cache.set(ref.kind, ref.id, entry);
-        resolve(newer ?? entry);
+        if (cache.get(ref.kind, ref.id) === undefined) cache.set(ref.kind, ref.id, entry);
+        resolve(entry);
       } catch (error) {
         reject(error);
       }

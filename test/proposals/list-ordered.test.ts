@@ -5,6 +5,7 @@ import type { ListInput } from "../../proposals/api.ts";
 import { createStop } from "../../proposals/stop.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Command, Key } from "../../protocol/types.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, type MemoryCluster, set, textOf, until } from "../support/virtual-cluster.ts";
 
 const input: ListInput = { prefix: "a/", after: null, limit: 1_000, delimiter: "", read: "linearizable", timeoutMs: 20_000 };
@@ -88,6 +89,35 @@ describe("a linearizable list", () => {
     }
     isOver = true;
     await adding;
+  });
+
+  test("does not judge an instance by a write that the store has yet to confirm", async (t) => {
+    const cluster = await formed(t);
+    const [server, { hooks }] = [cluster.replica(1), cluster.datacenter(1)];
+    // After these writes the server predicts that new records are absent, so it takes a slot without reading the store.
+    for (let i = 0; i < 40; i++, await virtualClock.sleep(150)) await cluster.propose(1, set(`b/${i}`, "1"));
+    await cluster.propose(1, set("a/1", "old"));
+    const second = await cluster.start(1, { name: "second server" });
+    await until("the second server is ready", () => second.replica.report().problems.length === 0);
+    await virtualClock.sleep(1_000);
+
+    // A conflict puts the second server's write on the slow path. It dies after sending Accept, and only datacenter 2 commits (step 24a).
+    cluster.intercept(({ from, to, request }) => {
+      if (from === 1 && request.kind === "accept") void second.kill();
+      return to === 1 && (from === 2 || request.kind === "preAccept") ? "lost" : "deliver";
+    });
+    await cluster.propose(3, set("a/1", "old"));
+    void second.replica.propose({ commands: [set("a/1", "new")], idempotencyKey: null, timeoutMs: 1_000 }).catch(() => undefined);
+    await virtualClock.sleep(40);
+    assert.equal(await cluster.read(2, "a/1"), "new");
+
+    // An unrelated write tries the dead server's slot. It is in flight to the store when the voters' replies name that instance.
+    cluster.intercept(() => 30);
+    hooks.latency = () => virtualClock.sleep(2);
+    const listing = server.list(input);
+    await virtualClock.sleep(33);
+    await cluster.propose(1, set("b/last", "1"));
+    assert.deepEqual((await listing).entries.map(textOf), ["new"]);
   });
 
   test("needs a quorum, unlike a local one", async (t) => {

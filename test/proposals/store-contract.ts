@@ -136,6 +136,23 @@ function transactionTests(check: CheckFn): void {
     assert.deepEqual(await store.read("value", ["k0"]), [null]);
   });
 
+  check("a cached read never returns a write that the store has not confirmed", async ({ open }) => {
+    const [other, store] = [await open(), await open()];
+    const uncached = (untilMs: number) => ({ kind: "previous", id: "", record: { untilMs } }) as const;
+    await store.transact(putAll(put("updated", "1", 1), put("deleted", "1", 1)));
+    await other.transact(putAll(put("updated", "2", 2), uncached(1)));
+    // Both transactions write only while they see the stale record, and the second builds on the first.
+    const losing = [1, 2].map(() =>
+      store.transact((tx) => {
+        if (text(tx.get("value", "updated")?.value) === "2") return;
+        putAll(put("updated", "speculative", 2), { kind: "value", id: "deleted", record: null }, uncached(2))(tx);
+      }),
+    );
+    const [values, others] = await Promise.all([store.readCached("value", ["updated", "deleted"]), store.readCached("previous", [""])]);
+    await Promise.all(losing);
+    assert.deepEqual([...values.map((state) => text(state?.value)), ...others], ["1", "1", { untilMs: 1 }]);
+  });
+
   check("keys are bytes", async ({ open }) => {
     const store = await open();
     const key = "\0\xff|\n;:\x80";
