@@ -66,7 +66,7 @@ export type Store = {
    * read was current at that instant, even if it wrote nothing.
    *
    * @throws EpoxyError overloaded after limits.transactionAttempts attempts, each of which conflicted with another write
-   * @throws EpoxyError notReady when the store is unreachable and the transaction certainly did not happen
+   * @throws EpoxyError notReady when the store is unreachable or has reconnected since the call, and the transaction certainly did not happen
    * @throws StoreInDoubt when the connection was lost and the transaction may have happened
    */
   transact<T>(step: (tx: Transaction) => T, options?: TransactOptions): Promise<T>;

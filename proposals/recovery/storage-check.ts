@@ -4,7 +4,6 @@ import type { SyncState } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
 import { type Context, requireIdentity } from "../core/context.ts";
-import type { Peer } from "../core/health.ts";
 import { notYetVerified } from "../core/voting-guard.ts";
 import type { Store } from "../ports.ts";
 
@@ -43,21 +42,23 @@ export async function verifyStorage(ctx: Context): Promise<void> {
   if (link === undefined) return;
   const reports = link.voters.flatMap((id): PeerReport[] => {
     const peer = id === requireIdentity(ctx).self ? undefined : ctx.health.get(id);
-    return peer?.sync == null ? [] : [{ id, peer, sync: peer.sync }];
+    return peer?.sync == null ? [] : [{ id, sync: peer.sync, isCurrent: peer.syncMs !== null }];
   });
   const first = verdictOf(ctx, link.voters, reports);
   if (first === null || (first === "verified" && ctx.votingGuard.unverifiedStorage === null)) return;
   // Another process of this replica may have written what the voters have seen, so this transaction rereads the counter. Replies that
   // arrive meanwhile may reflect even later writes, and are left for the next call.
+  const { suspensions } = ctx.votingGuard;
   await ctx.store.transact((tx) => tx.get("replica", ""));
   const verdict = verdictOf(ctx, link.voters, reports);
-  if (verdict === null) return;
+  // After a reconnect in the meantime, these replies do not vouch for the database.
+  if (verdict === null || (verdict === "verified" && ctx.votingGuard.suspensions !== suspensions)) return;
   const suspension = verdict === "verified" ? null : verdict.reason;
   if (suspension !== null && suspension !== ctx.votingGuard.unverifiedStorage) ctx.log.error({}, suspension);
   ctx.votingGuard.setUnverifiedStorage(suspension);
 }
 
-type PeerReport = { readonly id: ReplicaId; readonly peer: Peer; readonly sync: SyncState };
+type PeerReport = { readonly id: ReplicaId; readonly sync: SyncState; readonly isCurrent: boolean };
 
 /** "verified" once a slow quorum, this replica included, has seen nothing that the storage lacks. Null while too few have replied. */
 function verdictOf(
@@ -78,7 +79,7 @@ function verdictOf(
       };
   }
   // A reply from before the suspension can only count against the storage. So storage that was found rolled back stays suspended.
-  const confirmations = reports.filter(({ peer }) => peer.syncMs !== null).length + (voters.includes(self) ? 1 : 0);
+  const confirmations = reports.filter(({ isCurrent }) => isCurrent).length + (voters.includes(self) ? 1 : 0);
   return confirmations >= thresholds(voters.length).slow ? "verified" : null;
 }
 
@@ -86,23 +87,23 @@ function verdictOf(
  * Wraps a store to block writes while the storage is unverified. Voters detect a rollback by the transaction counter, which each write
  * raises. Writing before they have replied, or after they found a rollback, could raise the counter past what they have seen, and the
  * replica would vote again. New links of the chain are exempt, at one write each: all voters that this replica knows may be gone, and the
- * link names the current ones.
+ * link names the current ones. A transaction that began before a reconnect fails in the store itself.
  */
 export function withVerifiedWrites(store: Store, { identity, votingGuard }: Pick<Context, "identity" | "votingGuard">): Store {
   const suspension = () => (identity.replica === null ? null : votingGuard.unverifiedStorage);
   return {
     ...store,
-    transact(step, options) {
-      const reason = suspension();
-      if (reason === null) return store.transact(step, options);
-      const refuse = () => {
-        throw new EpoxyError("notReady", reason);
-      };
-      return store.transact((tx) => {
+    // Each run of the step checks again, since a late reply can suspend voting between two runs.
+    transact: (step, options) =>
+      store.transact((tx) => {
+        const reason = suspension();
+        if (reason === null) return step(tx);
+        const refuse = () => {
+          throw new EpoxyError("notReady", reason);
+        };
         const put = (write: Write) => (write.kind === "chain" || write.kind === "replica" ? tx.put(write) : refuse());
         return step({ ...tx, put, append: refuse });
-      });
-    },
+      }, options),
     repair: async (ref, record) => suspension() === null && store.repair(ref, record),
   };
 }

@@ -23,7 +23,13 @@ export type CommitterOptions = {
   readonly batchTransactionsMax?: number;
 };
 
-type Queued = { readonly attempt: Attempt; resolve(lost: readonly Touched[] | null): void; reject(error: unknown): void };
+type Queued = {
+  readonly attempt: Attempt;
+  /** The only session that it may be sent in. */
+  readonly session: number | null;
+  resolve(lost: readonly Touched[] | null): void;
+  reject(error: unknown): void;
+};
 export type Committer = {
   /**
    * Puts what the attempt wrote in the cache at once, and sends the attempt to the backend.
@@ -33,8 +39,15 @@ export type Committer = {
    * @throws as Backend.commit
    */
   commit(attempt: Attempt, mayWaitMs: number): Promise<readonly Touched[] | null>;
-  /** @throws EpoxyError notReady, overloaded */
-  assertOpen(): void;
+  /**
+   * Admits a transaction, and returns the session that it is tied to. The next session may lead to a database that has lost commits, and a
+   * write would hide that from the voters (decision 19).
+   *
+   * @throws EpoxyError notReady, overloaded
+   */
+  begin(): number;
+  /** Called before each run of a step. @throws EpoxyError notReady if the session has ended */
+  assertSession(session: number): void;
   counter(): number;
   stats(): { readonly transactions: number; readonly batches: number };
 };
@@ -65,11 +78,10 @@ export function createCommitter({
 
   function pump(): void {
     isDeferred = false;
-    if (!backend.ready() && queue.length > 0) {
-      const refused = queue;
-      queue = [];
-      for (const one of refused) refuse(one, notReady());
-    }
+    const current = backend.session();
+    // The queue is in order, so the attempts of ended sessions are at its front.
+    const firstValid = current === null ? -1 : queue.findIndex(({ session }) => session === current);
+    for (const one of queue.splice(0, firstValid < 0 ? queue.length : firstValid)) refuse(one, sessionEnded());
     while (queue.length > 0 && inFlight < batchesInFlightMax) {
       const taken = queue.splice(0, batchLength(queue, batchTransactionsMax));
       inFlight++;
@@ -191,15 +203,20 @@ export function createCommitter({
       if (checks.length === 0 && !transactionWrites(attempt.transaction)) return Promise.resolve(null);
       for (const { kind, id, before, after } of attempt.writes) if (after !== null) cache.set(kind, id, after, before);
       return new Promise((resolve, reject) => {
-        const one = { attempt, resolve, reject };
+        const one = { attempt, session: backend.session(), resolve, reject };
         if (mayWaitMs === 0 || later === undefined) return enqueue(one);
         heldBack.push(one);
         if (heldBack.length === 1) later(mayWaitMs, enqueue);
       });
     },
-    assertOpen() {
-      if (!backend.ready()) throw notReady();
+    begin() {
+      const session = backend.session();
+      if (session === null) throw new EpoxyError("notReady", "the store cannot be reached");
       if (queue.length >= QUEUE_MAX) throw new EpoxyError("overloaded", `${queue.length} transactions wait for the store already`);
+      return session;
+    },
+    assertSession(session) {
+      if (backend.session() !== session) throw sessionEnded();
     },
     counter: () => counter,
     stats: () => ({ transactions, batches }),
@@ -232,6 +249,6 @@ function grows({ puts, appends }: BatchTransaction): boolean {
   return puts.length + appends.length > 0;
 }
 
-function notReady(): EpoxyError {
-  return new EpoxyError("notReady", "the store cannot be reached");
+function sessionEnded(): EpoxyError {
+  return new EpoxyError("notReady", "the connection to the store was lost before the transaction was applied: try again");
 }

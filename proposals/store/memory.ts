@@ -130,7 +130,7 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     // It behaves as the Redis backend does.
     database: "Redis",
     processId,
-    ready: () => !isDead,
+    session: () => (isDead ? null : 1),
     read: (names) => operate("read", () => names.map((name) => disk.records.get(name) ?? null)),
     readShort: (names) =>
       operate("read", () =>

@@ -120,8 +120,8 @@ export const section7: readonly Mutant[] = [
     7,
     "acknowledged before it is durable",
     "proposals/store/group-commit.ts",
-    "const one = { attempt, resolve, reject };",
-    "const one = { attempt, resolve, reject };\n        resolve(null);",
+    "if (mayWaitMs === 0 || later === undefined)",
+    "resolve(null);\n        if (mayWaitMs === 0 || later === undefined)",
     "T17",
   ),
   mutant(

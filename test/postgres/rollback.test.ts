@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { increment, put, putAll } from "../proposals/store-harness.ts";
+import { testSessions } from "../proposals/store-sessions.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { snapshotFiles, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
@@ -93,3 +94,37 @@ for (const [name, keepState] of Object.entries({ "restored files lack": restored
     await assertRefusedBy([knowing, unaware], refusals.rolledBack);
     await assertRefusedAtStart(t, unawareProxy.through(url), refusals.rolledBack);
   });
+
+test("a transaction that was queued before a failover does not hide the lost batch from the voters", async (t) => {
+  const server = await stopAfter(t, startPostgres());
+  const { url, schema } = newReplica(server.url, { failover: "storage" });
+  const proxy = await stopAfter(t, startPostgresProxy(server.port));
+  const [survivor, voter] = [await openStore(t, proxy.through(url)), await openStore(t, url)];
+  for (const key of ["sent", "queued"]) await survivor.transact(increment(key));
+  const loseCommits = await laggingStandby(t, server);
+
+  const holding = proxy.holdRequest(/commit_1/);
+  const sent = assert.rejects(survivor.transact(increment("sent")), isNotReady);
+  await holding;
+  const queued = assert.rejects(survivor.transact(increment("queued")), isNotReady);
+  // Only the other voters know of this batch once its process has ended.
+  await voter.transact(increment("vote"));
+  await voter.close();
+  proxy.partition();
+  const promoted = await loseCommits();
+  proxy.retarget(promoted.port);
+  proxy.heal();
+
+  await Promise.all([sent, queued]);
+  assert.equal(Number(await sqlValue(promoted.url, `SELECT counter FROM ${schema}.head`)), voter.counter() - 1);
+});
+
+testSessions(1, async (t, options) => {
+  const server = await stopAfter(t, startPostgres());
+  const { url } = newReplica(server.url);
+  const proxy = await stopAfter(t, startPostgresProxy(server.port));
+  const [store, other] = [await openStore(t, proxy.through(url), options), await openStore(t, url)];
+  // A call with a failed check writes nothing, and is repeated without that transaction. This matches the Bind of the call that writes.
+  const withholdResponses = () => void proxy.loseResponse(/^B(?!.*raced).*sent/s);
+  return { store, other, withholdResponses, cut: proxy.cut };
+});

@@ -8,6 +8,7 @@ import { until } from "../support/memory-cluster.ts";
 import { startRedis } from "../support/redis.ts";
 import { increment } from "./store-harness.ts";
 import { startWire } from "./store-redis-wire.ts";
+import { testSessions } from "./store-sessions.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds, 60_000);
@@ -59,4 +60,27 @@ test("a batch without a reply is not applied to a restarted Redis, so the voters
   await inDoubt;
   assert.equal((await second.store.read("value", ["b"]))[0]?.version, 1);
   assert.equal(second.store.counter(), 2);
+});
+
+testSessions(4, async (t, options) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const wire = await startWire(redis.port);
+  const common = { processId: "p", log, resendMs: 120_000, commandTimeoutMs: 120_000 };
+  const [store, other] = [
+    await openRedisStore({ ...common, ...options, url: wire.url }),
+    await openRedisStore({ ...common, url: redis.url }),
+  ];
+  t.after(() => Promise.all([store.close(), other.close()]).then(wire.close));
+  return {
+    store,
+    other,
+    withholdResponses() {
+      wire.swallow = true;
+    },
+    cut() {
+      wire.cut();
+      wire.swallow = false;
+    },
+  };
 });

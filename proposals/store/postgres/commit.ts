@@ -119,9 +119,11 @@ async function write(link: Link, batch: Batch, options: WriterOptions): Promise<
 
 /** @throws EpoxyError notReady */
 async function durableSession(link: Link): Promise<Session> {
-  const problems = link.session()?.problems.length === 0 ? [] : await link.checkDurability();
+  const session = link.session();
+  const problems = session?.problems.length === 0 ? [] : await link.checkDurability();
   if (problems.length > 0) throw unsafe(problems);
-  return link.use(async (session) => session);
+  if (session === null || session !== link.session()) throw link.notReady();
+  return session;
 }
 
 function unsafe(problems: readonly string[]): EpoxyError {

@@ -45,7 +45,7 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
   let snapshotAge = 0;
   return {
     ...store,
-    reachable: backend.ready,
+    reachable: () => link.session() !== null,
     whyUnusable: link.whyUnusable,
     checkDurability: link.checkDurability,
     checkCapacity: async () => backend.whyFull(),
@@ -69,7 +69,7 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
   return {
     database: "PostgreSQL",
     processId: link.history.processId,
-    ready: () => link.session() !== null,
+    session: () => link.session()?.number ?? null,
     ...createBatchWriter(link, { changesMax, changesBytesMax, resendMs, callBytesMax }),
     ...backendReads(read),
     ...headReads(read),

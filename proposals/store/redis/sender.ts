@@ -49,7 +49,8 @@ export type Sender = {
   commit(batch: Batch): Promise<BatchOutcome>;
   /** Runs an idempotent command. @throws EpoxyError notReady */
   call(command: readonly (string | number | Buffer)[]): Promise<unknown>;
-  isReachable(): boolean;
+  /** See Backend.session. */
+  session(): number | null;
   /** Why Redis cannot be used, as text that follows "Redis". */
   whyUnusable(): string;
   counter(): number;
@@ -301,7 +302,7 @@ export function createSender({
         throw unusable(error);
       }
     },
-    isReachable: () => isConnected,
+    session: () => (isConnected ? connection : null),
     whyUnusable,
     counter: () => counter,
     close() {

@@ -71,7 +71,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
   });
   return {
     ...store,
-    reachable: sender.isReachable,
+    reachable: () => sender.session() !== null,
     whyUnusable: sender.whyUnusable,
     checkDurability: () => checkDurability((...command) => sender.call(command)),
     checkCapacity: () => checkMaxmemory((...command) => sender.call(command)),
@@ -98,7 +98,7 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
   return {
     database: "Redis",
     processId,
-    ready: sender.isReachable,
+    session: sender.session,
     read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[], isNoPermission),
     async readShort(names) {
       const found = (await run({ source: readShort, keys: names.map(key) }, SHORT_BYTES)) as Buffer[];
