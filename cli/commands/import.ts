@@ -7,13 +7,13 @@ import { NothingHappened } from "../../epoxy-client/src/errors.ts";
 import type { CommandJson, ResultJson } from "../../epoxy-client/src/types.ts";
 import { EntryDecoder } from "../../input/entries.ts";
 import type { Entry, EntryFormat } from "../../input/entry-formats.ts";
+import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
 import { InputError } from "../../input/input-error.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";
+import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts";
 import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Key } from "../../protocol/types.ts";
-import { keyFromJson } from "../../server/http/json.ts";
 import { withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { openSource, type Source } from "../input-file.ts";
@@ -22,41 +22,67 @@ import { json, line, note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 type Options = { readonly ifAbsent?: boolean; readonly format?: EntryFormat; readonly allowIncomplete?: boolean };
-type Counts = { written: number; kept: number; leased: number };
 
 /** The maximum number of requests in flight. More would only queue in the datacenter, and delay its other clients. */
 const REQUESTS_MAX = 4;
-/** The maximum size of a batch's keys and values. Batches have as many keys as a request allows, which minimizes the CPU time per key. */
-const BATCH_CHARS = 256 * 1024;
 /** How long an import that has begun keeps retrying until a datacenter accepts its writes. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
 /** An input that is wrong from its first character is another kind of file, such as etcdctl's plain output, and not broken JSON. */
 const NOT_JSON_AT_ALL = /^it is not JSON: line 1, column 1:/;
 const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
+const TOO_MANY_REPEATS =
+  "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
+
+const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
 export const importKeys = withClient<Options>(async ({ client, options, json: isJson }, [file = "-"]) => {
   const source = await openSource(file);
   const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
-  const counts: Counts = { written: 0, kept: 0, leased: 0 };
+  const ifAbsent = options.ifAbsent === true;
   const warnings: string[] = [];
-  let total = 0;
+  const repeats = new RepeatedKeys();
+  let counts: ImportCounts = { written: 0, kept: 0 };
+  let [total, leased, repeated] = [0, 0, 0];
+  async function* toWrite(): AsyncGenerator<readonly Entry[]> {
+    let index = 0;
+    const isWritten = ({ key, isLeased }: Entry): boolean => {
+      const isSuperseded = !isLeased && repeats.isSuperseded(nameOf(key, encoding), index);
+      index++;
+      repeated += Number(isSuperseded);
+      leased += Number(isLeased);
+      // The last value counts. Without a condition, it simply overwrites the others.
+      return !isLeased && !(isSuperseded && ifAbsent);
+    };
+    for await (const entries of entriesOf(source, options, [])) yield entries.filter(isWritten);
+  }
   try {
     for await (const entries of entriesOf(source, options, warnings)) {
+      for (const [at, { key, isLeased }] of entries.entries()) if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
       total += entries.length;
       progress?.say(`${total} keys checked`);
     }
-    const onProgress = () => progress?.say(`${counts.written + counts.kept + counts.leased} of ${total} keys`);
-    await writeAll(client, entriesOf(source, options, []), { counts, onProgress, ifAbsent: options.ifAbsent === true });
+    await writeEntries(toWrite(), {
+      ...encoding,
+      ifAbsent,
+      commandsMax: fixedLimits.commandsMax,
+      requestsMax: REQUESTS_MAX,
+      propose: (commands) => write(client, commands, counts.written > 0),
+      onProgress(latest) {
+        counts = latest;
+        progress?.say(`${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${total} keys`);
+      },
+    });
   } catch (error) {
-    if (counts.written > 0)
-      note(`${counts.written} of ${total} keys were written. The same command can be run again: it writes all of them.`);
+    if (counts.written > 0) note(`${counts.written} of ${total} keys were written. ${adviceAfter(error)}`);
     throw error;
   } finally {
     progress?.done();
     await source.close();
   }
-  if (isJson) json(counts);
+  if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
+  if (ifAbsent && !repeats.isComplete) warnings.push(TOO_MANY_REPEATS);
+  if (isJson) json({ ...counts, leased });
   else line(`${counts.written} keys written${counts.kept > 0 ? `, ${counts.kept} were there already` : ""}`);
   // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
   if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
@@ -74,65 +100,6 @@ async function* entriesOf({ name, read }: Source, options: Options, warnings: st
     if (error instanceof InputError)
       throw new UsageError(`${name}: ${error.message}${NOT_JSON_AT_ALL.test(error.message) ? HOW_TO_EXPORT : ""}`);
     throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
-  }
-}
-
-/** Most values are text that JSON need not escape. They are sent as they are. */
-const UNESCAPED = /^[ !#-[\]-~]*$/;
-
-function shortest(given: WireBytes): WireBytes {
-  return typeof given === "string" && UNESCAPED.test(given) ? given : toShortWire(fromWire(given));
-}
-
-function lengthOf(bytes: WireBytes): number {
-  return (typeof bytes === "string" ? bytes : bytes.base64).length;
-}
-
-type Writing = { readonly counts: Counts; readonly onProgress: () => void; readonly ifAbsent: boolean };
-
-async function writeAll(client: Client, pieces: AsyncIterable<readonly Entry[]>, { counts, onProgress, ifAbsent }: Writing): Promise<void> {
-  const inFlight = new Map<Promise<void>, ReadonlyMap<Key, CommandJson>>();
-  const send = async (commands: ReadonlyMap<Key, CommandJson>): Promise<void> => {
-    while (inFlight.size >= REQUESTS_MAX) await Promise.race(inFlight.keys());
-    const sent = write(client, [...commands.values()], counts.written > 0).then((results) => {
-      inFlight.delete(sent);
-      for (const { ok } of results) counts[ok ? "written" : "kept"]++;
-      onProgress();
-    });
-    // A failed request stays in `inFlight`, where the next wait finds it.
-    sent.catch(() => undefined);
-    inFlight.set(sent, commands);
-  };
-  const isBusy = (name: Key) => {
-    for (const commands of inFlight.values()) if (commands.has(name)) return true;
-    return false;
-  };
-  let commands = new Map<Key, CommandJson>();
-  let chars = 0;
-  try {
-    for await (const entries of pieces) {
-      for (const entry of entries) {
-        if (entry.isLeased) {
-          counts.leased++;
-          continue;
-        }
-        const [key, value] = [shortest(entry.key), shortest(entry.value)];
-        const name = keyFromJson(key, "key");
-        const length = lengthOf(key) + lengthOf(value);
-        if (commands.size > 0 && (commands.size >= fixedLimits.commandsMax || chars + length > BATCH_CHARS || commands.has(name))) {
-          await send(commands);
-          [commands, chars] = [new Map(), 0];
-        }
-        // If a key comes twice, its last entry counts. The previous one may be in the batch that was just sent.
-        if (isBusy(name)) await Promise.all(inFlight.keys());
-        commands.set(name, ifAbsent ? { kind: "checkAndSet", key, expectOneOf: [null], newValue: value } : { kind: "set", key, value });
-        chars += length;
-      }
-    }
-    if (commands.size > 0) await send(commands);
-    await Promise.all(inFlight.keys());
-  } finally {
-    await Promise.allSettled(inFlight.keys());
   }
 }
 

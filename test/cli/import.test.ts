@@ -124,12 +124,18 @@ test("the last line of a key counts also if the request with its previous line i
   );
 });
 
-test("an import that broke says how far it came, and that it can be run again", async () => {
-  const refused: Reply = { status: 403, body: { error: { code: "forbidden", message: "not with this token" } } };
-  const { code, stderr } = await importing(many, (seen, number) => (number > 5 ? refused : done(seen)));
-  assert.equal(code, 1);
-  assert.match(stderr, /^[1-9]\d* of 5000 keys were written\. The same command can be run again/m);
-  assert.match(stderr, /not with this token/);
+test("an import that failed says how far it came, and whether running it again can succeed", async () => {
+  for (const [status, code, advice] of [
+    [403, "forbidden", "The next request was refused: remove the cause"],
+    [413, "tooLarge", "The next request was refused: remove the cause"],
+    [504, "outcomeUnknown", "The import can be run again"],
+  ] as const) {
+    const failed: Reply = { status, body: { error: { code, message: "the server's reason" } } };
+    const ran = await importing(many, (seen, number) => (number > 5 ? failed : done(seen)));
+    assert.notEqual(ran.code, 0);
+    assert.match(ran.stderr, new RegExp(`^[1-9]\\d* of 5000 keys were written\\. ${advice}`, "m"));
+    assert.match(ran.stderr, /the server's reason/);
+  }
 });
 
 test("an export without keys is imported with a warning", async () => {
@@ -149,11 +155,15 @@ test("etcdctl's plain output is refused with the command that exports JSON", asy
 });
 
 test("--if-absent leaves what exists", async () => {
-  const { stdout, sent } = await importing(many, (seen, number) => done(seen, number > 1), "--if-absent", "--json");
+  const { stdout, stderr, sent } = await importing(many, (seen, number) => done(seen, number > 1), "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
-  assert.deepEqual([Number(written) + Number(kept), leased], [5_000, 0]);
+  assert.deepEqual([Number(written) + Number(kept), leased], [4_000, 0]);
+  assert.equal(stderr, "The file repeats a key 1000 times. The last value counts.\n");
   assert.ok(Number(kept) > 0);
-  assert.deepEqual(commandsOf(sent)[0], { kind: "checkAndSet", key: "k0", expectOneOf: [null], newValue: "0" });
+  assert.deepEqual(
+    commandsOf(sent).filter(({ key }) => key === "k0"),
+    [{ kind: "checkAndSet", key: "k0", expectOneOf: [null], newValue: "4000" }],
+  );
 });
 
 test("import decodes Consul's export, also gzipped, and reports its flags", async () => {

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Feed, ROWS_MAX } from "../../console/screens/changes/feed.ts";
-import { batchesOf } from "../../console/screens/keys/import-plan.ts";
 import { affects } from "../../console/screens/keys/place.ts";
 import type { WatchEvent } from "../../epoxy-client/src/client.ts";
 
@@ -38,17 +37,4 @@ test("the feed is bounded in rows and bytes, and shows each gap but the first on
   assert.ok(JSON.stringify(feed.rows()).length < 100_000);
   for (let i = 0; i < 20; i++) feed.add(change("a", null, large), 0);
   assert.deepEqual([feed.rows().length, feed.count], [16, 323]);
-});
-
-test("the batches of an import fit into a request", () => {
-  const entries = (count: number, value: string) => Array.from({ length: count }, (_, i) => ({ key: `k${i}`, value, isLeased: false }));
-  assert.deepEqual(
-    [...batchesOf(entries(1_025, ""), false)].map(({ length }) => length),
-    [512, 512, 1],
-  );
-  const sizes = [...batchesOf(entries(2, "\0".repeat(1024 * 1024)), true)].map((batch) => JSON.stringify(batch).length);
-  assert.deepEqual(
-    sizes.map((size) => size < 2 * 1024 * 1024),
-    [true, true],
-  );
 });

@@ -1,6 +1,9 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
 import { entryFormats } from "../../../input/entry-formats.ts";
+import { adviceAfter, writeEntries } from "../../../input/import-writes.ts";
+import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes, formatCount, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
@@ -8,7 +11,7 @@ import { useAction } from "../../core/use-action.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
-import { ALLOW_INCOMPLETE, batchesOf, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
+import { ALLOW_INCOMPLETE, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
 import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
 
 /** `choice` counts the files that were chosen, since two of them may have the same name. */
@@ -40,15 +43,16 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
   const plan = useLoad(read, [choice, format, allowIncomplete]);
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
-    let [written, kept] = [0, 0];
     setDone(0);
-    for (const batch of batchesOf(entries, !overwrites)) {
-      const { results } = await client.propose(batch, { signal: closed });
-      const applied = results.filter(({ ok }) => ok).length;
-      written += applied;
-      kept += results.length - applied;
-      setDone(written + kept);
-    }
+    const { written, kept } = await writeEntries([entries], {
+      ifAbsent: !overwrites,
+      commandsMax: fixedLimits.commandsMax,
+      // A browser has few connections, and the page needs some itself.
+      requestsMax: 1,
+      toShortWire: (bytes) => toShortWire(fromWire(bytes)),
+      propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
+      onProgress: (counts) => setDone(counts.written + counts.kept),
+    });
     onDone(`Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`);
   };
   const progress = `${formatCount(done)} of ${plural(entries.length, "key")}`;
@@ -70,12 +74,19 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
         <code>epoxy import</code>. Keys get the names that they have in the file.
       </p>
       <ImportFields fields={fields} isDisabled={isBusy} onChange={(change) => setFields((last) => ({ ...last, ...change }))} />
+      {overwrites && (
+        <Notice tone="warning">An overwritten key loses its lease. If it has one, as a lock does, it will no longer expire.</Notice>
+      )}
       {file !== undefined && plan.data === undefined && plan.error === null && <p role="status">Checking the file…</p>}
       <ErrorNotice error={plan.error} />
       {plan.data !== undefined && <Preview plan={plan.data} />}
       {isBusy && <p role="status">Importing… {progress}</p>}
       <ErrorNotice error={error} />
-      {error !== null && done > 0 && <p>The import ended after {progress}. It can be run again.</p>}
+      {error !== null && done > 0 && (
+        <p>
+          The import ended after {progress}. {adviceAfter(error)}
+        </p>
+      )}
     </Dialog>
   );
 }

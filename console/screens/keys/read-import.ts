@@ -4,9 +4,10 @@ import { EntryDecoder } from "../../../input/entries.ts";
 import type { Entry, EntryBytes } from "../../../input/entry-formats.ts";
 import { InputError } from "../../../input/input-error.ts";
 import { jsonValuesOf } from "../../../input/json-values.ts";
+import { repeatedKeysWarning } from "../../../input/repeated-keys.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
-import { formatBytes, plural } from "../../core/format.ts";
+import { formatBytes } from "../../core/format.ts";
 import { ALLOW_INCOMPLETE, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
@@ -32,7 +33,7 @@ export async function readImport(file: Blob, { signal, mayWrite, ...options }: R
       }
     }
     const warnings = decoder.finish().map(withoutFlags);
-    if (repeated > 0) warnings.push(`The file repeats a key ${plural(repeated, "time")}. The last value counts.`);
+    if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
     return { entries: [...byKey.values()], warnings };
   } catch (error) {
     throw error instanceof InputError ? new InputError(`the file cannot be imported: ${withoutFlags(error.message)}`) : error;
