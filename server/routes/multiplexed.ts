@@ -11,11 +11,11 @@ import type { AppDeps } from "../http/app-deps.ts";
 import { checkCluster } from "../http/cluster-check.ts";
 import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { createErrorMapper, errorBody, retryAfterOf } from "../http/errors.ts";
-import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { expected, parseQuery, presentValueFromJson } from "../http/json.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
 import { keyResponseOf, readKey, writeKey } from "./kv.ts";
+import { parseList, parseRequest } from "./multiplexed-requests.ts";
 import { propose } from "./proposals.ts";
 import { readKeys } from "./reads.ts";
 import { MultiplexedBody, MultiplexedResponse } from "./schemas/multiplexed.ts";
@@ -24,7 +24,6 @@ export const MULTIPLEXED_PATH = "/v1/joined";
 /** Advertises in every response how many requests this server accepts in one, so that clients need not probe for support. */
 const MULTIPLEX_HEADER = "epoxy-joins";
 const MULTIPLEXED_MAX = String(fixedLimits.multiplexedMax);
-const FIELDS = ["method", "path", "headers", "body"] as const;
 
 type Handler = {
   readonly method: string;
@@ -122,33 +121,6 @@ function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
 function writtenValue(body: unknown): Buffer {
   if (body === null) throw expected("the body", "the value; to delete the key, use DELETE");
   return presentValueFromJson(body, "the body");
-}
-
-/** @throws EpoxyError badRequest */
-function parseList(body: unknown): readonly unknown[] {
-  const requests = asList(onlyFields(asObject(body, "the body"), ["requests"], "the body")["requests"], "requests");
-  if (requests.length < 1 || requests.length > fixedLimits.multiplexedMax)
-    throw expected("requests", `a list of 1 to ${fixedLimits.multiplexedMax} requests; there are ${requests.length}`);
-  return requests;
-}
-
-/** @throws EpoxyError badRequest */
-function parseRequest(json: unknown, where: string, handlers: readonly Handler[], carrier: Carrier) {
-  const { method, path, headers: given = {}, body } = onlyFields(asObject(json, where), FIELDS, where);
-  const originalUrl = typeof path === "string" ? path : "";
-  const route = originalUrl.startsWith("/v1/kv/") ? ONE_KEY_ROUTE : originalUrl;
-  const handler = handlers.find((each) => each.method === method && each.route === route);
-  if (handler === undefined) throw expected(where, `one of ${handlers.map((each) => `${each.method} ${each.route}`).join(", ")}`);
-  const fields = asObject(given, `${where}.headers`);
-  const headers: IncomingHttpHeaders = { traceparent: carrier.headers["traceparent"] };
-  for (const name in fields) {
-    const value = fields[name];
-    if (typeof value !== "string") throw expected(`${where}.headers`, "an object of texts");
-    // HTTP trims header values. Untrimmed, an idempotency key would differ from the same key in a plain request.
-    headers[name.toLowerCase()] = value.trim();
-  }
-  const routeRequest: RouteRequest = { originalUrl, headers, body, permissions: carrier.permissions, instance: null };
-  return { handler, routeRequest };
 }
 
 /** Lines that are ready in the same tick are coalesced into one write. */
