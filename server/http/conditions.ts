@@ -11,8 +11,8 @@ import { expected } from "./json.ts";
 type Tag = { readonly isWeak: boolean; readonly version: number | null };
 type Tags = "*" | readonly Tag[];
 
-/** Elements of a list may be empty. */
-const ELEMENT = /[\t ]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)")?[\t ]*(?:,|$)/y;
+/** Elements of a list may be empty. The trailing whitespace is inside the group, because two adjacent runs would backtrack quadratically. */
+const ELEMENT = /[\t ]*(?:(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"[\t ]*)?(?:,|$)/y;
 
 /** null: the header is absent, or is no list of tags. */
 function tagsOf(text: string | undefined): Tags | null {

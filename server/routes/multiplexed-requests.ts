@@ -1,6 +1,7 @@
 /** Parses the requests in the body of `POST /v1/joined`. */
 
-import type { IncomingHttpHeaders } from "node:http";
+import { type IncomingHttpHeaders, maxHeaderSize } from "node:http";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
@@ -17,7 +18,7 @@ export function parseList(body: unknown): readonly unknown[] {
   return requests;
 }
 
-/** @throws EpoxyError badRequest */
+/** Applies Node's limit on the URL and headers of a plain request, on which their parsers rely. @throws EpoxyError badRequest, tooLarge */
 export function parseRequest<Handler extends { readonly method: string; readonly route: string }>(
   json: unknown,
   where: string,
@@ -31,11 +32,20 @@ export function parseRequest<Handler extends { readonly method: string; readonly
   if (handler === undefined) throw expected(where, `one of ${handlers.map((each) => `${each.method} ${each.route}`).join(", ")}`);
   const fields = asObject(given, `${where}.headers`);
   const headers: IncomingHttpHeaders = { traceparent: carrier.headers["traceparent"] };
+  let bytesLeft = subtractBytes(maxHeaderSize, originalUrl, where);
   for (const name in fields) {
     const value = fields[name];
     if (typeof value !== "string") throw expected(`${where}.headers`, "an object of texts");
+    bytesLeft = subtractBytes(subtractBytes(bytesLeft, name, where), value, where);
     // HTTP trims header values. Untrimmed, an idempotency key would differ from the same key in a plain request.
     headers[name.toLowerCase()] = value.trim();
   }
   return { handler, routeRequest: { originalUrl, headers, body, permissions: carrier.permissions, instance: null } };
+}
+
+/** @throws EpoxyError tooLarge if `text` has more than `bytesLeft` */
+function subtractBytes(bytesLeft: number, text: string, where: string): number {
+  const left = bytesLeft - Buffer.byteLength(text);
+  if (left >= 0) return left;
+  throw new EpoxyError("tooLarge", `the path and headers of ${where} have more than ${maxHeaderSize} bytes`, { where });
 }

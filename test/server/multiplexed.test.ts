@@ -1,7 +1,7 @@
 /** Multiplexing, POST /v1/joined: several requests in one, each handled as if it came alone. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type IncomingMessage, request } from "node:http";
+import { type IncomingMessage, maxHeaderSize, request } from "node:http";
 import type { AddressInfo } from "node:net";
 import { createInterface } from "node:readline";
 import { describe, type TestContext, test } from "node:test";
@@ -126,6 +126,26 @@ describe("refused", () => {
     assert.equal(lines.at(-1)?.status, 200);
     assert.deepEqual([...replica.state.keys()], ["right"]);
   });
+});
+
+test("each request has the limit of a plain one on its path and headers", async (t) => {
+  const { app, replica } = fakeApp();
+  t.after(() => app.close());
+  const url = await app.listen({ host: "127.0.0.1", port: 0 });
+  const padded = (bytes: number): One[] => [
+    { ...get("a"), headers: { "if-none-match": `"1",${" ".repeat(bytes)}x` } },
+    get(`a?${"&".repeat(bytes)}`),
+    put(`${bytes}`, { ["x".repeat(bytes / 2)]: "1", other: "x".repeat(bytes / 2) }),
+  ];
+  const requests = [...padded(maxHeaderSize - 1_000), ...padded(maxHeaderSize)];
+  const plain: number[] = [];
+  for (const { method, path, headers } of requests) plain.push((await fetch(`${url}${path}`, { method, headers })).status);
+  assert.deepEqual(plain, [404, 404, 200, 413, 413, 413]);
+  assert.deepEqual(
+    linesOf(await app.inject(post(requests))).map(({ status }) => status),
+    plain,
+  );
+  assert.deepEqual([...replica.state.keys()], [`${maxHeaderSize - 1_000}`]);
 });
 
 test("a token has the same permissions for multiplexed requests as for each alone", async (t) => {
