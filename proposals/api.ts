@@ -31,6 +31,9 @@ export type ProposeResult = { readonly instance: InstanceId; readonly path: Comm
 
 export type ReadMode = "linearizable" | "local" | "optimistic";
 
+/** Wraps the step of a read that loads the value from the store. It may delay that step, or fail the read by throwing. */
+export type Throttle = (load: () => Promise<KeyState>) => Promise<KeyState>;
+
 export type ListInput = {
   readonly prefix: string;
   readonly after: Key | null;
@@ -158,7 +161,7 @@ export type Replica = {
   /** The cluster time, from which clients derive the hour in their idempotency keys. Null if they must use plain keys. Does no I/O. */
   time(): number | null;
   /** An absent key has the value null. @throws EpoxyError noQuorum, notReady */
-  read(key: Key, mode: ReadMode, timeoutMs: number): Promise<KeyState>;
+  read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
   /** A page of the keys that exist, in byte order. The first one begins after `after`: null. @throws EpoxyError as `read` */
   list(input: ListInput): Promise<ListPage>;
   /**
@@ -166,7 +169,7 @@ export type Replica = {
    *
    * @throws EpoxyError notReady
    */
-  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number): Promise<KeyState | null>;
+  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number, throttle?: Throttle): Promise<KeyState | null>;
   /** The same for a page of a list. */
   listIfFresh(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<ListPage | null>;
   /**

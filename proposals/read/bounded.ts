@@ -1,18 +1,18 @@
 /** The local path of reads with a bounded age (PROPOSAL 61c). Where it returns null, the read must be linearizable instead. */
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import type { Key, KeyState, Records } from "../../protocol/types.ts";
-import type { ListInput, ListPage } from "../api.ts";
+import type { ListInput, ListPage, Throttle } from "../api.ts";
 import type { Context } from "../core/context.ts";
 import { within } from "../timers.ts";
 import { readFilledPage } from "./list.ts";
 import type { Barrier, PeriodicBarrier } from "./periodic-barrier.ts";
-import { storeTimeout } from "./read.ts";
+import { storeTimeout, unthrottled } from "./read.ts";
 
 /** A result from the store, and the config chain as of the same moment or a later one. */
 type Local<T> = { readonly result: T; readonly chain: Records["chain"] | null | undefined };
 
 export type BoundedReader = {
-  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number): Promise<KeyState | null>;
+  readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number, throttle?: Throttle): Promise<KeyState | null>;
   listIfFresh(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<ListPage | null>;
 };
 
@@ -33,10 +33,15 @@ export function createBoundedReader(ctx: Context, barriers: PeriodicBarrier): Bo
   }
 
   return {
-    readIfFresh: (key, maxAgeMs, timeoutMs) =>
+    readIfFresh: (key, maxAgeMs, timeoutMs, throttle = unthrottled) =>
       ifFresh(maxAgeMs, timeoutMs, async () => {
-        const [[state], [chain]] = await Promise.all([store.read("value", [key]), store.read("chain", [""])]);
-        return { result: state ?? emptyKeyState, chain };
+        let chain: Local<KeyState>["chain"];
+        const result = await throttle(async () => {
+          const [[state], chains] = await Promise.all([store.read("value", [key]), store.read("chain", [""])]);
+          [chain] = chains;
+          return state ?? emptyKeyState;
+        });
+        return { result, chain };
       }),
     listIfFresh: (input, maxAgeMs) =>
       ifFresh(maxAgeMs, input.timeoutMs, async () => {

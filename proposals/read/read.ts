@@ -7,7 +7,7 @@ import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts"
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
 import type { Frontier, Key, KeyState } from "../../protocol/types.ts";
-import type { ReadMode } from "../api.ts";
+import type { ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumCall } from "../core/quorum-call.ts";
@@ -25,25 +25,27 @@ import { assertVoter } from "./read-index.ts";
 const STORE_PROBE_MS = 200;
 
 export type Reader = {
-  read(key: Key, mode: ReadMode, timeoutMs: number): Promise<KeyState>;
+  read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
   readLinearizable(key: Key, timeoutMs: number): Promise<KeyState>;
 };
 
 type Dependencies = { readonly batcher: ReadIndexBatcher; readonly optimisticCache: OptimisticCache; readonly propose: Propose };
 
+export const unthrottled: Throttle = (load) => load();
+
 export function createReader(ctx: Context, parts: Dependencies): Reader {
   return {
-    read: (key, mode, timeoutMs) => read(ctx, parts, key, mode, timeoutMs),
-    readLinearizable: (key, timeoutMs) => readLinearizable(ctx, parts, key, timeoutMs),
+    read: (key, mode, timeoutMs, throttle = unthrottled) => read(ctx, parts, key, mode, timeoutMs, throttle),
+    readLinearizable: (key, timeoutMs) => readLinearizable(ctx, parts, key, timeoutMs, unthrottled),
   };
 }
 
-async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode, timeoutMs: number): Promise<KeyState> {
-  if (mode === "linearizable") return readLinearizable(ctx, parts, key, timeoutMs);
+async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode, timeoutMs: number, throttle: Throttle): Promise<KeyState> {
+  if (mode === "linearizable") return readLinearizable(ctx, parts, key, timeoutMs, throttle);
   const state = await within(
     ctx.clock,
     timeoutMs,
-    mode === "local" ? readLocal(ctx, key) : readOptimistic(ctx, parts.optimisticCache, key),
+    mode === "local" ? throttle(() => readLocal(ctx, key)) : readOptimistic(ctx, parts.optimisticCache, key, throttle),
   );
   if (state !== null) return state;
   throw mode === "local"
@@ -72,10 +74,10 @@ export async function assertSnapshotComplete({ store }: Context): Promise<void> 
  * Waits until every write that a slow quorum knows of is executed here, then reads local state. If `add` commands are in flight, it queries
  * the voters a second time.
  */
-async function readLinearizable(ctx: Context, parts: Dependencies, key: Key, timeoutMs: number): Promise<KeyState> {
+async function readLinearizable(ctx: Context, parts: Dependencies, key: Key, timeoutMs: number, throttle: Throttle): Promise<KeyState> {
   parts.batcher.requestStarted(ctx.clock.monotonicMs());
   try {
-    return await readOrdered(ctx, timeoutMs, (deadlineMs) => readInTime(ctx, parts, key, deadlineMs));
+    return await readOrdered(ctx, timeoutMs, (deadlineMs) => readInTime(ctx, parts, key, deadlineMs, throttle));
   } finally {
     parts.batcher.requestFinished();
   }
@@ -121,7 +123,7 @@ async function orStoreError<T>({ clock, store }: Context, deadlineMs: number, re
   }
 }
 
-async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineMs: number): Promise<KeyState> {
+async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineMs: number, throttle: Throttle): Promise<KeyState> {
   let hasAdders = false;
   for (let rounds = 0; rounds < ctx.limits.readRounds; rounds++) {
     const before = ctx.executed.frontier();
@@ -129,7 +131,7 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
     hasAdders ||= first.hasAdders;
     await waitExecuted(ctx, first.ids, deadlineMs);
     const executed = hasAdders ? await executedPrefix(ctx) : [];
-    const state = await readLocal(ctx, key);
+    const state = await throttle(() => readLocal(ctx, key));
     // An absent key, or a value that is no counter, was last changed by a write. A write is ordered against every `add`.
     if (state.value === null || parseCounter(state.value) === null) return state;
     if (!hasAdders) {
@@ -194,9 +196,9 @@ async function whileQuorum<T>(ctx: Context, deadlineMs: number, reading: Promise
  * Step 61a, for write-once keys. Returns the local value, or else the first value that any voter has, which is cached until this replica
  * executes a change of the key. "Absent" is returned only if all voters say so, or after a second, and is never cached.
  */
-async function readOptimistic(ctx: Context, cache: OptimisticCache, key: Key): Promise<KeyState> {
+async function readOptimistic(ctx: Context, cache: OptimisticCache, key: Key, throttle: Throttle): Promise<KeyState> {
   assertVoter(ctx);
-  const local = await readLocal(ctx, key);
+  const local = await throttle(() => readLocal(ctx, key));
   cache.setPurgeDay((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
   const remembered = cache.states.get(key);
   if (local.value === null && remembered !== undefined && remembered.version > local.version) return remembered;

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { TokenPermissions } from "../access/tokens.ts";
+import type { ReadBudget } from "./read-budget.ts";
 
 export type RouteRequest = {
   readonly originalUrl: string;
@@ -9,7 +10,17 @@ export type RouteRequest = {
   readonly body: unknown;
   /** The permissions of the client's token. The handler checks them for each key. */
   readonly permissions: TokenPermissions;
+  /** Shared by the requests that were multiplexed together. */
+  readonly budget?: ReadBudget;
   /** Set by the handler, for the log. */
   instance: InstanceId | null;
 };
-export type RouteResponse = { readonly status: number; readonly body: unknown };
+/** The body is converted to JSON on demand, so that its size can be checked first. */
+export type RouteResponse = {
+  readonly status: number;
+  /** The bytes of the stored data in the body. */
+  readonly dataBytes: number;
+  /** Whether the request changed nothing and can be repeated. */
+  readonly isRead: boolean;
+  body(): unknown;
+};

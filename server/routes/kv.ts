@@ -115,16 +115,17 @@ async function readState(
   deps: AppDeps,
   admission: Admission,
   key: Key,
-  { originalUrl, headers }: RouteRequest,
+  { originalUrl, headers, budget }: RouteRequest,
 ): Promise<{ readonly result: KeyState; readonly read?: Served }> {
   const { replica } = deps;
   const query = parseQuery(originalUrl, ["read", "maxAgeMs"]);
   const [mode, maxAgeMs, timeoutMs] = [readModeOf(query.read, "query.read"), maxAgeOfQuery(query), timeoutOf(headers)];
-  if (maxAgeMs === null) return { result: await admission.run(() => replica.read(key, mode, timeoutMs), { cost: costOf(mode) }) };
+  const throttle = budget?.throttle;
+  if (maxAgeMs === null) return { result: await admission.run(() => replica.read(key, mode, timeoutMs, throttle), { cost: costOf(mode) }) };
   return readBounded(deps, admission, {
     timeoutMs,
-    local: (leftMs) => replica.readIfFresh(key, maxAgeMs, leftMs),
-    linearizable: (leftMs) => replica.read(key, "linearizable", leftMs),
+    local: (leftMs) => replica.readIfFresh(key, maxAgeMs, leftMs, throttle),
+    linearizable: (leftMs) => replica.read(key, "linearizable", leftMs, throttle),
   });
 }
 
@@ -132,9 +133,10 @@ function addWriteRoutes(app: FastifyInstance, deps: AppDeps, admission: Admissio
   const common = { tags: ["kv"], response: { 200: WriteResponse }, documented: { params: KeyParameter, response: writeResponses } };
   const respond = async (request: FastifyRequest, reply: FastifyReply, value: Buffer | null) => {
     const { status, body } = await writeKey(deps, admission, request, value);
-    if (status !== 200) return reply.code(status).type("application/json; charset=utf-8").send(JSON.stringify(body));
-    reply.header("etag", `"${body.version}"`);
-    return body;
+    if (status !== 200) return reply.code(status).type("application/json; charset=utf-8").send(JSON.stringify(body()));
+    const written = body();
+    reply.header("etag", `"${written.version}"`);
+    return written;
   };
   app.put(
     ONE_KEY_ROUTE,
@@ -181,20 +183,22 @@ export async function writeKey(deps: AppDeps, admission: Admission, request: Rou
   const result = resultsOf(outcome, deps.limits)[0];
   if (result?.kind === "written") {
     const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
-    return { status: 200 as const, body: { version: result.version, instance: instanceName(first) } };
+    return { status: 200 as const, dataBytes: 0, isRead: false, body: () => ({ version: result.version, instance: instanceName(first) }) };
   }
   if (result?.kind === "leaseNotFound")
     return {
       status: 412 as const,
-      body: errorBody(result.kind, "the lease has expired, was revoked, or was never granted; nothing was written"),
+      dataBytes: 0,
+      isRead: false,
+      body: () => errorBody(result.kind, "the lease has expired, was revoked, or was never granted; nothing was written"),
     };
   if (result?.kind !== "expectedValueDoesNotMatch") throw new Error(`a write has the result ${result?.kind}`);
-  const body = {
+  const body = () => ({
     ...errorBody("preconditionFailed", `the key does not meet the condition${whatWasWritten(input.idempotencyKey)}${weakTag(headers)}`),
     current: valueToJson(result.current),
     version: result.version,
-  };
-  return { status: 412 as const, body };
+  });
+  return { status: 412 as const, dataBytes: result.current?.length ?? 0, isRead: false, body };
 }
 
 function commandOf(key: Key, value: Buffer | null, expect: Expectation | null, lease: LeaseId | null): Command {

@@ -1,7 +1,7 @@
 /** `POST /v1/joined`: multiplexed requests. Each is handled as if it came alone, and its response is streamed as soon as it is ready. */
 
-import type { IncomingHttpHeaders, OutgoingHttpHeaders } from "node:http";
-import type { FastifyInstance, FastifyReply, RouteShorthandOptions } from "fastify";
+import type { IncomingHttpHeaders } from "node:http";
+import type { FastifyInstance, RouteShorthandOptions } from "fastify";
 import { type EpoxyError, ERRORS } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Guard } from "../access/guards.ts";
@@ -12,10 +12,12 @@ import { checkCluster } from "../http/cluster-check.ts";
 import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { createErrorMapper, errorBody, retryAfterOf } from "../http/errors.ts";
 import { expected, parseQuery, presentValueFromJson } from "../http/json.ts";
+import { createReadBudget, type ReadBudget } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { CLIENT_CLOSED_REQUEST, type RequestObserver } from "../http/request-end.ts";
 import { keyResponseOf, readKey, writeKey } from "./kv.ts";
 import { parseList, parseRequest } from "./multiplexed-requests.ts";
+import { openResponse, type ResponseStream } from "./multiplexed-response.ts";
 import { propose } from "./proposals.ts";
 import { readKeys } from "./reads.ts";
 import { MultiplexedBody, MultiplexedResponse } from "./schemas/multiplexed.ts";
@@ -24,6 +26,7 @@ export const MULTIPLEXED_PATH = "/v1/joined";
 /** Advertises in every response how many requests this server accepts in one, so that clients need not probe for support. */
 const MULTIPLEX_HEADER = "epoxy-joins";
 const MULTIPLEXED_MAX = String(fixedLimits.multiplexedMax);
+const LINE_MAX = fixedLimits.multiplexedResponseCharsMax;
 
 type Handler = {
   readonly method: string;
@@ -31,7 +34,13 @@ type Handler = {
   readonly scope: Scope;
   readonly run: (request: RouteRequest) => Promise<RouteResponse>;
 };
-type Carrier = { readonly headers: IncomingHttpHeaders; readonly permissions: TokenPermissions; readonly isGone: () => boolean };
+type Carrier = {
+  readonly headers: IncomingHttpHeaders;
+  readonly permissions: TokenPermissions;
+  readonly budget: ReadBudget;
+  readonly output: ResponseStream;
+  readonly isGone: () => boolean;
+};
 type MultiplexDeps = { readonly admission: Admission; readonly observers: readonly RequestObserver[] };
 
 export const advertiseMultiplexing: Guard = (_request, reply) => void reply.header(MULTIPLEX_HEADER, MULTIPLEXED_MAX);
@@ -40,8 +49,9 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   const handlers = handlersOf(deps, admission);
   const mapError = createErrorMapper(deps);
 
-  /** Handles one request and returns its response line. Never rejects. */
-  async function handleOne(json: unknown, at: number, carrier: Carrier): Promise<string> {
+  /** Handles one request and sends its response line. Never rejects. */
+  async function handleOne(json: unknown, at: number, carrier: Carrier): Promise<void> {
+    const { budget, output } = carrier;
     const startMs = deps.clock.monotonicMs();
     let method = "none";
     let route = "none";
@@ -51,7 +61,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     try {
       const { handler, routeRequest } = parseRequest(json, `requests[${at}]`, handlers, carrier);
       ({ method, route } = handler);
-      request = routeRequest;
+      request = Object.assign(routeRequest, { budget });
       checkCluster(request.headers, deps.replica);
       checkScope(carrier.permissions, handler.scope);
       checkIgnoredHeaders(method, route, request.headers);
@@ -59,25 +69,31 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     } catch (error) {
       const failed = { method, route, instance: request.instance };
       const refusal = mapError(error as EpoxyError, failed);
+      if (refusal.code === "tooLarge" && isReadRoute(method, route)) return output.add(aloneLine(at));
       request.instance = failed.instance;
       const retryAfter = retryAfterOf(refusal);
       if (retryAfter !== null) wait = `"retryAfter":${retryAfter},`;
-      response = { status: ERRORS[refusal.code].status, body: errorBody(refusal.code, refusal.message, refusal.details) };
+      const body = () => errorBody(refusal.code, refusal.message, refusal.details);
+      response = { status: ERRORS[refusal.code].status, dataBytes: 0, isRead: false, body };
     }
-    const body = JSON.stringify(response.body);
-    // A large response would block those behind it, and a read is safe to resend on its own.
-    if (body.length > fixedLimits.multiplexedResponseCharsMax && isRead(method, route)) return `{"request":${at},"alone":true}\n`;
+    // A large response would block those behind it, and a read is safe to resend on its own. A write has been executed by now, so it
+    // gets its response whatever the size.
+    const body = response.dataBytes > LINE_MAX ? null : JSON.stringify(response.body());
+    const isLarge = body === null || body.length > LINE_MAX;
+    if (isLarge && (isReadRoute(method, route) || (!budget.spendBytes(response.dataBytes) && response.isRead)))
+      return output.add(aloneLine(at));
     const status = carrier.isGone() ? CLIENT_CLOSED_REQUEST : response.status;
     const ended = { method, route, status, ms: deps.clock.monotonicMs() - startMs, headers: request.headers, instance: request.instance };
     for (const observe of observers) observe(ended);
-    return `{"request":${at},"status":${response.status},${wait}"body":${body}}\n`;
+    const line = () => `{"request":${at},"status":${response.status},${wait}"body":${body ?? JSON.stringify(response.body())}}\n`;
+    return isLarge ? output.addLarge(line) : output.add(line());
   }
 
   const schema = {
     tags: ["kv"],
     operationId: "multiplex",
     summary: "Multiplex several key requests in one, each with its own response",
-    description: `Each line of the response belongs to one request, and is sent as soon as that completes. \`alone\`: the response is too large for a line, so resend this request on its own.`,
+    description: `Each line of the response belongs to one request, and is sent as soon as that completes. \`alone\`: the response is too large for a line, or for the budget that the requests share, so resend this request on its own.`,
     body: MultiplexedBody,
     documented: { response: { 200: MultiplexedResponse } },
   };
@@ -90,30 +106,40 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   app.post(MULTIPLEXED_PATH, options, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     const requests = parseList(request.body);
-    const output = openResponse(reply, app.server.listening && deps.isDraining?.() !== true);
-    const carrier: Carrier = { headers: request.headers, permissions: request.permissions, isGone: () => reply.raw.destroyed };
-    await Promise.all(requests.map((each, at) => handleOne(each, at, carrier).then(output.add)));
+    const output = openResponse(reply, deps.clock, app.server.listening && deps.isDraining?.() !== true);
+    const carrier: Carrier = {
+      headers: request.headers,
+      permissions: request.permissions,
+      budget: createReadBudget(LINE_MAX),
+      output,
+      isGone: () => reply.raw.destroyed,
+    };
+    await Promise.all(requests.map((each, at) => handleOne(each, at, carrier)));
     output.end();
   });
 }
 
-function isRead(method: string, route: string): boolean {
+function aloneLine(at: number): string {
+  return `{"request":${at},"alone":true}\n`;
+}
+
+function isReadRoute(method: string, route: string): boolean {
   return method === "GET" || route === "/v1/reads";
 }
 
 function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
-  const ok = (body: unknown): RouteResponse => ({ status: 200, body });
-  const readOne = async (request: RouteRequest) => {
+  const readOne = async (request: RouteRequest): Promise<RouteResponse> => {
     const { status, entry, read } = await readKey(deps, admission, request);
-    return status === 200 ? ok(keyResponseOf(entry, read)) : { status, body: null };
+    if (status !== 200) return { status, dataBytes: 0, isRead: true, body: () => null };
+    return { status, dataBytes: entry.value.length, isRead: true, body: () => keyResponseOf(entry, read) };
   };
   const put = (request: RouteRequest) => writeKey(deps, admission, request, writtenValue(request.body));
   return [
     { method: "GET", route: ONE_KEY_ROUTE, scope: "read", run: readOne },
     { method: "PUT", route: ONE_KEY_ROUTE, scope: "write", run: put },
     { method: "DELETE", route: ONE_KEY_ROUTE, scope: "write", run: (request) => writeKey(deps, admission, request, null) },
-    { method: "POST", route: "/v1/proposals", scope: "write", run: (request) => propose(deps, admission, request).then(ok) },
-    { method: "POST", route: "/v1/reads", scope: "read", run: (request) => readKeys(deps, admission, request).then(ok) },
+    { method: "POST", route: "/v1/proposals", scope: "write", run: (request) => propose(deps, admission, request) },
+    { method: "POST", route: "/v1/reads", scope: "read", run: (request) => readKeys(deps, admission, request) },
   ];
 }
 
@@ -121,32 +147,4 @@ function handlersOf(deps: AppDeps, admission: Admission): readonly Handler[] {
 function writtenValue(body: unknown): Buffer {
   if (body === null) throw expected("the body", "the value; to delete the key, use DELETE");
   return presentValueFromJson(body, "the body");
-}
-
-/** Lines that are ready in the same tick are coalesced into one write. */
-function openResponse(reply: FastifyReply, keepsAlive: boolean) {
-  reply.hijack();
-  const { raw } = reply;
-  raw.writeHead(200, {
-    ...(reply.getHeaders() as OutgoingHttpHeaders),
-    "content-type": "application/x-ndjson",
-    "cache-control": "no-store, no-transform",
-    "x-accel-buffering": "no",
-    ...(keepsAlive ? {} : { connection: "close" }),
-  });
-  let lines = "";
-  const send = () => {
-    if (lines !== "" && !raw.destroyed) raw.write(lines);
-    lines = "";
-  };
-  return {
-    add(line: string): void {
-      if (lines === "") process.nextTick(send);
-      lines += line;
-    },
-    end(): void {
-      raw.end(lines);
-      lines = "";
-    },
-  };
 }

@@ -1,8 +1,9 @@
 import type { FastifyInstance } from "fastify";
 import { instanceName } from "../../protocol/ids.ts";
+import { outcomeBytes } from "../../protocol/results.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import type { RouteRequest } from "../http/request.ts";
+import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
@@ -28,12 +29,12 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
       validatorCompiler: () => () => true,
       serializerCompiler: () => JSON.stringify,
     },
-    (request) => propose(deps, admission, request),
+    async (request) => (await propose(deps, admission, request)).body(),
   );
 }
 
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
-export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest) {
+export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
   const commands = parseProposal(request.body);
   if (!mayWriteAllKeys(request.permissions)) await checkCommands(deps, request.permissions, commands);
   const input = {
@@ -44,7 +45,12 @@ export async function propose(deps: AppDeps, admission: Admission, request: Rout
   };
   const { instance, path, outcome } = await admission.run(() => deps.replica.propose(input), { commands: commands.length });
   request.instance = instance;
-  const results = resultsOf(outcome, deps.limits).map(resultToJson);
+  const results = resultsOf(outcome, deps.limits);
   const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
-  return { instance: instanceName(first), path, results };
+  return {
+    status: 200,
+    dataBytes: outcomeBytes(outcome),
+    isRead: input.idempotencyKey === null && commands.every(({ kind }) => kind === "get"),
+    body: () => ({ instance: instanceName(first), path, results: results.map(resultToJson) }),
+  };
 }

@@ -1,8 +1,7 @@
 /** `POST /v1/reads`: reads many keys at once, and also keys that a proxy would change in a path. */
 
 import type { FastifyInstance } from "fastify";
-import type { ReadMode } from "../../proposals/api.ts";
-import { EpoxyError } from "../../protocol/errors.ts";
+import type { ReadMode, Throttle } from "../../proposals/api.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import { checkPermission } from "../access/tokens.ts";
@@ -10,15 +9,16 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { entryToJson, expected, keyFromJson, parseQuery } from "../http/json.ts";
-import type { RouteRequest } from "../http/request.ts";
+import { createReadBudget, type ReadBudget, responseTooLarge } from "../http/read-budget.ts";
+import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { timeoutOf } from "../http/request-headers.ts";
-import { maxAgeOf, readBounded } from "./max-age.ts";
+import { maxAgeOf, readBounded, type Served } from "./max-age.ts";
 import { costOf, readModeOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { ReadsBody, ReadsResponse } from "./schemas/keys.ts";
 
 type Reads = { readonly keys: readonly Key[]; readonly mode: ReadMode; readonly maxAgeMs: number | null };
-type ReadKey = (key: Key, timeoutMs: number) => Promise<KeyState | null>;
+type ReadKey = (key: Key, timeoutMs: number, throttle: Throttle) => Promise<KeyState | null>;
 type Entry = KeyState & { readonly key: Key };
 
 export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
@@ -39,30 +39,38 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
       validatorCompiler: () => () => true,
       serializerCompiler: () => JSON.stringify,
     },
-    (request) => readKeys(deps, admission, request),
+    async (request) => (await readKeys(deps, admission, request)).body(),
   );
 }
 
 /** @throws EpoxyError badRequest, tooLarge, and what `Replica.read` throws */
-export async function readKeys(deps: AppDeps, admission: Admission, { originalUrl, headers, body, permissions }: RouteRequest) {
+export async function readKeys(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
+  const { originalUrl, headers, body, permissions, budget } = request;
   parseQuery(originalUrl, []);
   const { keys, mode, maxAgeMs } = parseReads(body);
   for (const key of keys) checkPermission(permissions, "read", key);
   const { replica } = deps;
   const [timeoutMs, commands] = [timeoutOf(headers), keys.length];
-  const inMode = (leftMs: number) => readAll(deps, keys, leftMs, (key, ms) => replica.read(key, mode, ms));
-  if (maxAgeMs === null)
-    return { entries: (await admission.run(() => inMode(timeoutMs), { cost: costOf(mode), commands })).map(entryToJson) };
+  budget?.spendKeys(keys.length);
+  const readEach = (leftMs: number, read: ReadKey) =>
+    readAll(deps, budget ?? createReadBudget(deps.limits.resultsBytesMax), keys, leftMs, read);
+  const inMode = (leftMs: number) => readEach(leftMs, (key, ms, throttle) => replica.read(key, mode, ms, throttle));
+  if (maxAgeMs === null) return responseOf(await admission.run(() => inMode(timeoutMs), { cost: costOf(mode), commands }));
   const { result, read } = await readBounded(deps, admission, {
     timeoutMs,
     commands,
     async local(leftMs) {
-      const entries = await readAll(deps, keys, leftMs, (key, ms) => replica.readIfFresh(key, maxAgeMs, ms));
+      const entries = await readEach(leftMs, (key, ms, throttle) => replica.readIfFresh(key, maxAgeMs, ms, throttle));
       return entries.length === keys.length ? entries : null;
     },
     linearizable: inMode,
   });
-  return { entries: result.map(entryToJson), read };
+  return responseOf(result, read);
+}
+
+function responseOf(entries: readonly Entry[], read?: Served): RouteResponse {
+  const dataBytes = entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
+  return { status: 200, dataBytes, isRead: true, body: () => ({ entries: entries.map(entryToJson), read }) };
 }
 
 /** @throws EpoxyError badRequest */
@@ -79,26 +87,27 @@ function parseReads(body: unknown): Reads {
 }
 
 /**
- * Reads in the order of `keys`, one quorum request's worth of keys at a time, since all their values are held in memory. It stops before
- * the first key for which `read` returns null.
+ * Reads in the order of `keys`, one quorum request's worth of keys at a time. It stops before the first key for which `read` returns null.
  *
  * @throws EpoxyError tooLarge, and what `read` throws
  */
-async function readAll({ limits, clock }: AppDeps, keys: readonly Key[], timeoutMs: number, read: ReadKey): Promise<readonly Entry[]> {
+async function readAll(
+  { clock }: AppDeps,
+  budget: ReadBudget,
+  keys: readonly Key[],
+  timeoutMs: number,
+  read: ReadKey,
+): Promise<readonly Entry[]> {
   const startMs = clock.monotonicMs();
   const entries: Entry[] = [];
   let bytes = 0;
   for (let at = 0; at < keys.length; at += fixedLimits.readKeysMax) {
     const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
     const page = keys.slice(at, at + fixedLimits.readKeysMax);
-    for (const [key, state] of await Promise.all(page.map(async (key) => [key, await read(key, leftMs)] as const))) {
+    for (const [key, state] of await Promise.all(page.map(async (key) => [key, await read(key, leftMs, budget.throttle)] as const))) {
       if (state === null) return entries;
       bytes += key.length + (state.value?.length ?? 0);
-      if (bytes > limits.resultsBytesMax)
-        throw new EpoxyError(
-          "tooLarge",
-          `the response would take more than ${limits.resultsBytesMax / 2 ** 20} MiB: read fewer keys at once`,
-        );
+      if (bytes > budget.responseBytesMax) throw responseTooLarge(budget.responseBytesMax);
       entries.push({ key, ...state });
     }
   }

@@ -85,8 +85,8 @@ test("a GET is JSON if the client accepts JSON", async (t) => {
 
 test("the read mode and the timeout reach the replica", async (t) => {
   const requests: unknown[] = [];
-  const read: Replica["read"] = async (...all) => {
-    requests.push(all);
+  const read: Replica["read"] = async (key, mode, timeoutMs) => {
+    requests.push([key, mode, timeoutMs]);
     return { value: null, version: 0 };
   };
   const { app } = fakeApp({ replica: fakeReplica({ read }) });
