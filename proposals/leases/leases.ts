@@ -47,8 +47,11 @@ async function grantLease(parts: Dependencies, input: Parameters<Replica["grantL
   const { ttlMs, ...rest } = input;
   cluster.assertSupportsLeases();
   const { leaseTtlMsMin: min, leaseTtlMsMax: max } = limits;
-  if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max)
-    throw new EpoxyError("badRequest", `ttlMs must be an integer from ${min} to ${max}, got ${ttlMs}`);
+  if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max) {
+    // The route passes on any JSON, which may be large or have no conversion to text.
+    const given = typeof ttlMs === "number" ? `, got ${ttlMs}` : "";
+    throw new EpoxyError("badRequest", `ttlMs must be an integer from ${min} to ${max}${given}`);
+  }
   if (await scan.isAtLeaseLimit())
     throw new EpoxyError("overloaded", `there are ${limits.leasesMax} leases already: a process needs only one for all its keys`);
   const lease = `${cluster.leasePrefix()}${random.id().slice(CLUSTER_DIGITS)}` as LeaseId;

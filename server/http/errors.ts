@@ -34,9 +34,10 @@ export function asEpoxyError(error: FastifyError | EpoxyError): EpoxyError | nul
   if (error.validation !== undefined) return validationError(error);
   const status = error.statusCode ?? 500;
   if (status < 400 || status >= 500) return null;
-  // Only Fastify's own 4xx errors are left. Their messages reveal nothing beyond the request.
+  // Only Fastify's own 4xx errors are left. Their messages reveal nothing beyond the request, but some quote its whole path.
   const code = (Object.keys(ERRORS) as ErrorCode[]).find((name) => ERRORS[name].status === status) ?? "badRequest";
-  return new EpoxyError(code, error.message);
+  const { message } = error;
+  return new EpoxyError(code, message.length > 2 * PATH_SHOWN ? `${message.slice(0, PATH_SHOWN)}…${message.slice(-PATH_SHOWN)}` : message);
 }
 
 /** The error for a body of the wrong size or type. It says what the route accepts. */

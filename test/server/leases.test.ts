@@ -129,6 +129,14 @@ test("invalid input is refused with its position", async (t) => {
   const cases: [string, RequestInput, RegExp][] = [
     ["POST /v1/leases", { json: {} }, /ttlMs must be an integer from 2000 to 3600000/],
     ["POST /v1/leases", { json: { ttlMs: 1_999 } }, /ttlMs must be/],
+    ["POST /v1/leases", { json: { ttlMs: { toString: 1 } } }, /^ttlMs must be an integer from 2000 to 3600000$/],
+    ["POST /v1/leases", { json: { ttlMs: "9".repeat(1_000_000) } }, /^ttlMs must be an integer from 2000 to 3600000$/],
+    [
+      "POST /v1/leases",
+      { body: `{"ttlMs":${"[".repeat(20_000)}${"]".repeat(20_000)}}`, headers: { "content-type": "application/json" } },
+      /^ttlMs must be/,
+    ],
+    [`GET /v1/leases/${"a".repeat(10_000)}`, {}, /^.{1,500}$/],
     ["POST /v1/leases", { json: { ttl: 5_000 } }, /not known: "?ttl/],
     ["GET /v1/leases/mine", {}, /the id in the path must be the id of a lease/],
     ["GET /v1/leases?cursor=x", {}, /query.cursor/],
