@@ -126,7 +126,7 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addBackupRoute(app, deps);
   addHealthRoutes(app, deps);
   app.get("/openapi.json", { schema: { hide: true } }, async () => app.swagger());
-  addConsoleRoutes(app, deps, others, changes);
+  addConsoleRoutes(app, deps, { admission, others, changes });
   addDocsRoutes(app);
 }
 

@@ -1,6 +1,7 @@
 /** Admission control. An overloaded server sheds some requests at once, instead of serving all of them too late. */
 
 import type { Clock } from "../../proposals/ports.ts";
+import { createSemaphore } from "../../proposals/store/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";
@@ -15,6 +16,8 @@ export type Admission = {
    * @throws EpoxyError overloaded, before the work begins, with details.retryAfterSeconds
    */
   run<T>(work: () => Promise<T>, about?: { readonly cost?: Cost; readonly commands?: number }): Promise<T>;
+  /** Admits cheap work that reads a page from the store. Each page may load megabytes, so only a few run at once. @throws as `run` */
+  readPage<T>(work: () => Promise<T>): Promise<T>;
 };
 
 export type AdmissionInput = {
@@ -35,6 +38,7 @@ const THROUGHPUT_SLOTS = 10;
 /** A queue that exists for fewer slots than this is a burst. */
 const STANDING_SLOTS = 4;
 const RETRY_AFTER_MAX_SECONDS = 10;
+const PAGES_AT_ONCE = 32;
 
 /**
  * Measures the standing queue, as CoDel does (RFC 8289): the minimum number of commands in flight during the last 0.4 s. With the
@@ -45,6 +49,7 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
   const completed = createWindow(THROUGHPUT_SLOTS, (a, b) => a + b);
   const fewest = createWindow(STANDING_SLOTS, Math.min);
   const inFlight = { requests: 0, commands: 0 };
+  const pages = createSemaphore(PAGES_AT_ONCE);
 
   function change(by: 1 | -1, commands: number): void {
     const nowMs = clock.monotonicMs();
@@ -73,21 +78,20 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
     return overloaded(`this server is too busy: ${commands} commands are in flight, which will take about ${Math.round(ms)} ms`, ms);
   }
 
-  return {
-    refusal,
-    async run(work, { cost = "shared", commands = 1 } = {}) {
-      const refused = refusal(cost);
-      if (refused !== null) throw new EpoxyError(refused.code, refused.message, refused.details);
-      // A cheap request waits for no other datacenter, so it says nothing about the queue.
-      const counted = cost === "shared" ? commands : 0;
-      change(1, counted);
-      try {
-        return await work();
-      } finally {
-        change(-1, counted);
-      }
-    },
+  const run: Admission["run"] = async (work, { cost = "shared", commands = 1 } = {}) => {
+    const refused = refusal(cost);
+    if (refused !== null) throw new EpoxyError(refused.code, refused.message, refused.details);
+    // A cheap request waits for no other datacenter, so it says nothing about the queue.
+    const counted = cost === "shared" ? commands : 0;
+    change(1, counted);
+    try {
+      return await work();
+    } finally {
+      change(-1, counted);
+    }
   };
+
+  return { refusal, run, readPage: (work) => run(() => pages.acquire(1).then((release) => work().finally(release)), { cost: "cheap" }) };
 }
 
 /**

@@ -5,26 +5,29 @@ import { keyEverywhere } from "../console/key-copies.ts";
 import { keyHistory, pastValue } from "../console/key-history.ts";
 import { keyView } from "../console/key-view.ts";
 import type { Others } from "../console/others.ts";
+import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, parseQuery } from "../http/json.ts";
 
-export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, others: Others): void {
+export function addConsoleKeyRoutes(app: FastifyInstance, deps: AppDeps, admission: Admission, others: Others): void {
   const options = { config: { scope: "read", checksKeys: true }, schema: { hide: true } } as const;
   app.get("/console/key", options, async (request) => {
-    const { changesSearched, ...view } = await keyView(deps, permittedQuery(request, []).key);
+    const { key } = permittedQuery(request, []);
+    const { changesSearched, ...view } = await admission.readPage(() => keyView(deps, key));
     // The count includes the changes of other keys.
     return hasPermission(request.permissions, "read", "") ? { ...view, changesSearched } : view;
   });
   app.get("/console/key/history", options, async (request) => {
     const { key, cursor } = permittedQuery(request, ["cursor"]);
-    return keyHistory(deps, key, cursor);
+    return admission.readPage(() => keyHistory(deps, key, cursor));
   });
   app.get("/console/key/value", options, async (request) => {
     const query = permittedQuery(request, ["position", "version"]);
-    return pastValue(deps, query.key, query);
+    return admission.readPage(() => pastValue(deps, query.key, query));
   });
   app.get("/console/key/datacenters", options, async (request) => {
-    return { datacenters: await keyEverywhere(deps, others, permittedQuery(request, []).key) };
+    const { key } = permittedQuery(request, []);
+    return { datacenters: await admission.run(() => keyEverywhere(deps, others, key), { cost: "cheap" }) };
   });
 }
 

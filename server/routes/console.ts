@@ -12,6 +12,7 @@ import { instanceEverywhere, type OverviewPart, overview } from "../console/over
 import { cacheUnlessChanging } from "../console/recent-reconfiguration.ts";
 import { sessionView } from "../console/session-view.ts";
 import type { SubmittedChanges } from "../console/submitted-changes.ts";
+import type { Admission } from "../http/admission.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
 import { leaseFromJson, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
@@ -29,7 +30,9 @@ const STUCK_AFTER_MS = 2_000;
 const STUCK_MAX = 50;
 const processName = randomBytes(4).toString("hex");
 
-export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Others, changes: SubmittedChanges): void {
+type Shared = { readonly admission: Admission; readonly others: Others; readonly changes: SubmittedChanges };
+
+export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, { admission, others, changes }: Shared): void {
   addConsoleFiles(app);
   const overviewPart = createOverviewPart(deps);
   const read = { config: { scope: "read" as const }, schema: { hide: true } };
@@ -39,7 +42,8 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
     const { search = "", cursor = "", ...query } = parseQuery(originalUrl, ["prefix", "search", "cursor"]);
     const prefix = prefixOf(query.prefix);
     checkPermission(permissions, "read", prefix);
-    const { next, ...page } = await keysPage(deps, { prefix, search, after: keyOfCursor(cursor) });
+    const after = keyOfCursor(cursor);
+    const { next, ...page } = await admission.readPage(() => keysPage(deps, { prefix, search, after }));
     return { ...page, cursor: cursorOf(next) };
   });
   app.get(OWN_PATH, read, () => ownView(deps));
@@ -58,11 +62,12 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, others: Ot
   });
   app.get("/console/leases", read, ({ originalUrl }) => {
     const { after = "" } = parseQuery(originalUrl, ["after"]);
-    return leasesView(deps.replica, after === "" ? null : leaseFromJson(after, "query.after"));
+    const last = after === "" ? null : leaseFromJson(after, "query.after");
+    return admission.readPage(() => leasesView(deps.replica, last));
   });
   app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
   app.get("/console/candidate", { ...read, config: { scope: "admin" } }, (request) => candidateCheck(deps, others, request));
-  addConsoleKeyRoutes(app, deps, others);
+  addConsoleKeyRoutes(app, deps, admission, others);
 }
 
 /** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */

@@ -83,7 +83,8 @@ async function readPage(
   maxAgeMs: number | null,
 ): Promise<{ readonly result: ListPage; readonly read?: Served }> {
   const { replica } = deps;
-  if (maxAgeMs === null) return { result: await (input.read === "local" ? replica.list(input) : admission.run(() => replica.list(input))) };
+  const admit = input.read === "local" ? admission.readPage : admission.run;
+  if (maxAgeMs === null) return { result: await admit(() => replica.list(input)) };
   return readBounded(deps, admission, {
     timeoutMs: input.timeoutMs,
     local: (timeoutMs) => replica.listIfFresh({ ...input, timeoutMs }, maxAgeMs),
