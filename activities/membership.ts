@@ -31,6 +31,11 @@ async function changeAs(replica: Replica, apply: (members: Members) => Members |
   return viewOf(replica, members);
 }
 
+/** For use inside a change of the members, whose linearizable read may bring an epoch that `chain` lacks (RECONFIGURE step 2). */
+function isOrWasVoter(replica: Replica, chain: Chain, id: ReplicaId): boolean {
+  return hasVoted(chain, id) || replica.report().voters.includes(id);
+}
+
 /**
  * Registers a learner's current incarnation. Its store may have been emptied during the transfer, and peers serve a replica only if it has
  * the registered incarnation. A replica that has ever voted may not change its storage, which would lack its promises.
@@ -45,11 +50,13 @@ export async function registerCurrentStorage(
   if (holder !== 0 && holder !== id) return;
   const isOther = (m: Member) => m.id === id && m.incarnation !== incarnation;
   if (replica.report().members?.members.some(isOther) === true) {
-    if (hasVoted(await replica.chain(), id))
-      throw refused(`replica ${id} has voted, and its data has been replaced since: empty its store, then run epoxy members rejoin`);
+    const chain = await replica.chain();
     await changeAs(replica, (members) => {
       const member = members.members.find(isOther);
-      return member === undefined ? null : withMember(members, { ...member, incarnation });
+      if (member === undefined) return null;
+      if (isOrWasVoter(replica, chain, id))
+        throw refused(`replica ${id} has voted, and its data has been replaced since: empty its store, then run epoxy members rejoin`);
+      return withMember(members, { ...member, incarnation });
     });
   }
   if (learnId === learnIdOf({ id, incarnation })) return;
@@ -61,12 +68,8 @@ export async function registerCurrentStorage(
 export function createMembershipActivities({ replica, log }: ActivityDeps) {
   const change = (apply: (members: Members) => Members | null) => changeAs(replica, apply);
 
-  /**
-   * Whether the member may have made promises as a voter. If so, its id is bound to its storage for good, because other storage lacks the
-   * promises. An epoch may begin after `chain` was read, so the current voters count too.
-   */
-  const hasPromised = (chain: Chain, { id, incarnation }: Member) =>
-    incarnation !== null && (hasVoted(chain, id) || replica.report().voters.includes(id));
+  /** Whether the member may have made promises. If so, its id is bound to its storage for good, because other storage lacks them. */
+  const hasPromised = (chain: Chain, { id, incarnation }: Member) => incarnation !== null && isOrWasVoter(replica, chain, id);
 
   return {
     /** Reads the cluster: linearizably if `fresh`, so that the result has every earlier decision, or else from this replica's memory. */

@@ -54,3 +54,18 @@ test("nor does one that begins to vote while the request is in flight", async ()
   await assert.rejects(registered, /replica 4 has voted/);
   assert.equal((await admitted).id, 6);
 });
+
+test("a snapshot transfer registers no other storage for a member whose first epoch this replica learns only by the linearizable read", async () => {
+  const { cluster } = withLearners();
+  const replica = fakeReplica(cluster, 1);
+  const changeMembers = (change, timeoutMs) => {
+    cluster.chain = [...cluster.chain, { epoch: 3, voters: [1, 2, 3, 4] }];
+    return replica.changeMembers(change, timeoutMs);
+  };
+  const { beginLearning } = createActivities({ replica: { ...replica, changeMembers }, log });
+  const [{ peerUrl: url }, incarnation] = [newMember(4), "another"];
+  cluster.stores.set(url, { clusterId: "", replica: 0, incarnation });
+  const request = { id: 4, url, learnId: learnIdOf({ id: 4 as never, incarnation }), sources: [1] };
+  await assert.rejects(new MockActivityEnvironment().run(beginLearning, request), /replica 4 has voted/);
+  assert.equal(cluster.members.members.find(({ id }) => id === 4)?.incarnation, "store-4");
+});
