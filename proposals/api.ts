@@ -67,6 +67,9 @@ export type PeerHealth = {
 /** The number of tombstones, and an estimate of the space that they take in the store. */
 export type TombstoneCount = { readonly count: number; readonly bytes: number };
 
+/** The replicas `senders` of a cluster take this datacenter for their replica `id`. Their last request came `agoMs` ago. */
+export type Addressed = { readonly clusterId: string; readonly id: number; readonly senders: readonly number[]; readonly agoMs: number };
+
 /** The state of the replica, from this process's memory. */
 export type ReplicaReport = {
   readonly status: ReplicaStatus;
@@ -78,6 +81,8 @@ export type ReplicaReport = {
   readonly frozen: boolean;
   /** Whether the cluster still waits for its founding members to vote, and so serves no client. */
   readonly forming: boolean;
+  /** Set if the store has no identity, but this process has received requests for a member. */
+  readonly addressed?: Addressed | null;
   readonly voters: readonly ReplicaId[];
   readonly members: Members | null;
   /** The base of fencing tokens in units of 2^32, rounded down (LEASES step 16). 0 if this data was never restored. */

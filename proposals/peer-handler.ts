@@ -39,6 +39,7 @@ import type { Syncer } from "./sync/syncer.ts";
 export async function handleEnvelope(ctx: Context, syncer: Syncer, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
   const { header } = envelope;
   const refusal = checkSender(ctx, header);
+  if (ctx.identity.replica === null) ctx.identity.recordAddressed(header);
   if (refusal === null && ctx.identity.members !== null && header.from !== ctx.identity.replica?.self)
     ctx.health.recordStorage(header.from, header.incarnation, header.counter);
   const replies = await Promise.all(

@@ -8,7 +8,7 @@ import { instanceName, ownerOf, slotOf } from "../protocol/ids.ts";
 import { fixedLimits } from "../protocol/limits.ts";
 import { restoresOf } from "../protocol/members.ts";
 import type { InstanceId, InstanceRecord } from "../protocol/types.ts";
-import type { Replica, ReplicaReport } from "./api.ts";
+import type { Addressed, Replica, ReplicaReport } from "./api.ts";
 import {
   allOpen,
   type Context,
@@ -160,6 +160,7 @@ function report(parts: Parts): ReplicaReport {
     epoch: replica?.epoch ?? 0,
     frozen: replica?.frozen ?? false,
     forming,
+    addressed: addressedOf(ctx),
     voters: chain.at(-1)?.voters ?? [],
     members: membersOf(ctx),
     restores: restoresOf(ctx.identity.membersVersion),
@@ -191,6 +192,12 @@ function report(parts: Parts): ReplicaReport {
     frozenEpoch: parts.frozenEpoch.report(),
     inFlight: ctx.inFlight.proposals.size,
   };
+}
+
+function addressedOf({ identity, clock }: Context): Addressed | null {
+  if (identity.addressed === null) return null;
+  const { atMs, ...addressed } = identity.addressed;
+  return { ...addressed, agoMs: clock.monotonicMs() - atMs };
 }
 
 function statusProblem(status: "joining" | "learning" | "removed"): string {

@@ -281,6 +281,8 @@ export const defaultLimits = Object.freeze({
   optimisticReadMs: 1_000,
   optimisticBytesMax: 32 * 1024 * 1024,
   syncEveryMs: 500,
+  /** How long `epoxy init` waits for the heartbeats of an existing cluster: two that time out, and their intervals. */
+  initListenMs: 5_000,
   /** How often a process writes its heartbeat, and after how long without one it counts as dead. */
   processHeartbeatMs: 5_000,
   processGoneMs: 15_000,

@@ -39,8 +39,7 @@ export async function bootstrap(components: Components): Promise<void> {
 export async function formCluster(components: Components, self: MemberFields, others: readonly MemberFields[]): Promise<boolean> {
   const { settings, replica, log } = components;
   await checkClock(components);
-  // With other founding members, step 0c keeps a second cluster from serving.
-  const evidence = others.length === 0 ? await otherMembers(components) : [];
+  const evidence = await otherMembers(components, others);
   if (evidence.length > 0)
     throw new EpoxyError(
       "badRequest",
@@ -57,12 +56,16 @@ async function checkClock({ settings, log }: Components): Promise<void> {
   await refuseWrongClock(temporalSettings(settings), systemClock, log);
 }
 
-/** The evidence that a cluster of this name has other members. */
-async function otherMembers(components: Components): Promise<readonly string[]> {
+/**
+ * The evidence that a cluster of this name has other members.
+ *
+ * @param founders the other datacenters of the new cluster, which step 0a has found empty
+ */
+async function otherMembers(components: Components, founders: readonly Datacenter[] = []): Promise<readonly string[]> {
   // Only a restore writes this key before the bootstrap. A restore is a request for a new cluster, whatever is left of the old one.
   const [restored] = await components.store.read("value", [MEMBERS_KEY]);
   if (restored != null) return [];
-  const evidence = (await Promise.all([configuredMembers(components), membersInTemporal(components)])).flat();
+  const evidence = (await Promise.all([configuredMembers(components, founders), membersInTemporal(components, founders)])).flat();
   // Another server of this datacenter may have started the cluster on the same store meanwhile.
   return evidence.length > 0 && (await components.replica.reportNow()).self !== null ? [] : evidence;
 }
@@ -81,9 +84,9 @@ async function refuseSecondCluster(components: Components): Promise<void> {
 }
 
 /** An unreachable datacenter is no evidence here: at a first start the others need not be up yet. */
-async function configuredMembers(components: Components): Promise<string[]> {
+async function configuredMembers(components: Components, founders: readonly Datacenter[]): Promise<string[]> {
   const { settings } = components;
-  const others = (settings.replicas ?? []).filter(({ peerUrl }) => peerUrl !== settings.peerUrl);
+  const others = withoutChecked(components, settings.replicas ?? [], founders);
   const found = others.map(async (datacenter) => {
     const probed = await probe(components, datacenter);
     if (probed.kind === "unreachable" || probed.clusterId === null) return [];
@@ -93,7 +96,7 @@ async function configuredMembers(components: Components): Promise<string[]> {
 }
 
 /** A recorded member counts until it says that it is no longer one: it may be serving on the other side of a partition. */
-async function membersInTemporal(components: Components): Promise<string[]> {
+async function membersInTemporal(components: Components, founders: readonly Datacenter[]): Promise<string[]> {
   const { settings, log } = components;
   const recorded = await recordedMembers(temporalSettings(settings), log);
   if (recorded.kind === "unknown") {
@@ -101,20 +104,26 @@ async function membersInTemporal(components: Components): Promise<string[]> {
     return [];
   }
   if (recorded.kind === "replicas") {
+    // Without addresses, these replicas cannot be told from the founders.
+    if (founders.length > 0) return [];
     // Every replica but the first was added by another member.
     const added = recorded.ids.filter((id) => id !== 1);
     return added.map((id) => `Temporal has a running workflow of replica ${id}, so the cluster has had other members`);
   }
-  const others = recorded.members.filter(({ peerUrl }) => peerUrl !== settings.peerUrl);
+  const others = withoutChecked(components, recorded.members, founders);
   const found = others.map(async (member) => {
     const probed = await probe(components, member);
     const listed = `Temporal lists ${describe(member)} as a member`;
     if (probed.kind === "responded") return probed.clusterId === recorded.clusterId ? [`${listed}, and it still is one`] : [];
-    // A member of the same name is this datacenter at its previous address.
-    if (member.name === settings.name || recorded.isTerminated) return [];
+    // A member of the same name is this datacenter, or a founder, at its previous address.
+    if ([settings, ...founders].some(({ name }) => name === member.name) || recorded.isTerminated) return [];
     return [`${listed}, and whether it still is one cannot be checked`];
   });
   return (await Promise.all(found)).flat();
+}
+
+function withoutChecked({ settings }: Components, all: readonly Datacenter[], founders: readonly Datacenter[]): Datacenter[] {
+  return all.filter(({ peerUrl }) => ![settings, ...founders].some((checked) => checked.peerUrl === peerUrl));
 }
 
 async function probe(components: Components, datacenter: Datacenter, attempt = 1): Promise<Probe> {

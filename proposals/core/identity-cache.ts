@@ -1,5 +1,8 @@
+import { fixedLimits } from "../../protocol/limits.ts";
 import { decodeMembers } from "../../protocol/members.ts";
+import type { RequestHeader } from "../../protocol/messages.ts";
 import type { ChainLink, Change, Members, ReplicaState } from "../../protocol/types.ts";
+import type { Addressed } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import type { Writable } from "./writable.ts";
 
@@ -22,6 +25,8 @@ export type Identity = {
   readonly removed: boolean;
   /** When this process last read the identity from the store. A successful sync reply implies that the store is reachable. */
   readonly loadedMs: number;
+  /** The requests for a member that arrived while the store had no identity. Null if there were none, or it has one now. */
+  readonly addressed: (Omit<Addressed, "agoMs"> & { readonly atMs: number }) | null;
   /** Caches the records that were just read from the store. */
   update(replica: ReplicaState | null, chain: readonly ChainLink[]): void;
   setMembers(members: Members | null, version: number): void;
@@ -29,6 +34,8 @@ export type Identity = {
   onExecuted(change: Change): void;
   setIncarnation(incarnation: string): void;
   markRemoved(): void;
+  /** Remembers a request that arrived while the store has no identity (RECONFIGURE step 0a). */
+  recordAddressed(header: RequestHeader): void;
 };
 
 type Dependencies = Pick<Ports, "clock" | "random"> & {
@@ -45,12 +52,16 @@ export function createIdentity({ clock, random, onMembersChanged }: Dependencies
     incarnation: random.id(),
     removed: false,
     loadedMs: clock.monotonicMs(),
+    addressed: null,
     update(replica, chain) {
       const isNewChain = chain.length !== identity.chain.length;
       identity.loadedMs = clock.monotonicMs();
       identity.replica = replica;
       identity.chain = chain;
-      if (replica !== null) identity.incarnation = replica.incarnation;
+      if (replica !== null) {
+        identity.incarnation = replica.incarnation;
+        identity.addressed = null;
+      }
       if (isNewChain) onMembersChanged();
     },
     setMembers(members, version) {
@@ -70,6 +81,12 @@ export function createIdentity({ clock, random, onMembersChanged }: Dependencies
     },
     markRemoved() {
       identity.removed = true;
+    },
+    recordAddressed({ clusterId, from, to }) {
+      // A health check names no receiver, and says nothing about membership.
+      if (clusterId === "" || to === 0) return;
+      const others = identity.addressed?.clusterId === clusterId ? identity.addressed.senders.filter((id) => id !== from) : [];
+      identity.addressed = { clusterId, id: to, senders: [...others, from].slice(-fixedLimits.membersMax), atMs: clock.monotonicMs() };
     },
   };
   return identity;

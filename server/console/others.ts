@@ -3,7 +3,7 @@
  * carry no API token, since anyone who can change the list of members could capture it.
  */
 import { Agent, type Dispatcher } from "undici";
-import type { FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
+import type { Addressed, FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
 import { type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, Member } from "../../protocol/types.ts";
@@ -43,6 +43,8 @@ export type Candidate = {
   readonly hasWorker: boolean;
   readonly forming: boolean;
   readonly members: readonly { readonly name: string; readonly votes: boolean }[];
+  /** The cluster that takes it for a member although its store has no identity. Older builds omit it. */
+  readonly addressed?: Addressed | null;
   /** Why it does not serve, apart from not having joined. */
   readonly problems: readonly string[];
 };

@@ -7,13 +7,13 @@ import { ownCandidate } from "../../server/routes/members/candidate.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
 import { until } from "../support/steady-cluster.ts";
 import { bytes, codeOf, set } from "../support/virtual-cluster.ts";
-import { listOf, peerUrlOf, waitingDatacenters } from "../support/waiting-datacenters.ts";
+import { listOf, peerUrlOf, waitingDatacenters, withoutWait } from "../support/waiting-datacenters.ts";
 
 const all = listOf(1, 2, 3);
 const none = [null, null, null];
 
 test("concurrent runs at every datacenter, with the list in any order, form one cluster", async (t) => {
-  const { run, cluster, clusterIds, join, serving } = await waitingDatacenters(t);
+  const { run, cluster, clusterIds, join, serving } = await waitingDatacenters(t, 3, withoutWait);
   const runs = await Promise.all([
     run(1, "init", ...listOf(3, 2, 1), "--json"),
     run(2, "init", ...listOf(2, 3, 1), "--json"),
@@ -40,7 +40,7 @@ test("concurrent runs at every datacenter, with the list in any order, form one 
 });
 
 test("a datacenter that gets its identity while it is checked reports the members of that cluster", async (t) => {
-  const { run, cluster } = await waitingDatacenters(t);
+  const { run, cluster } = await waitingDatacenters(t, 3, withoutWait);
   const { replica, store } = cluster.process(1);
   const forming = run(2, "init", ...all);
   const read = (kind, ids) => forming.then(() => store.read(kind, ids));
@@ -49,7 +49,7 @@ test("a datacenter that gets its identity while it is checked reports the member
 });
 
 test("the cluster serves no client until every listed datacenter votes", async (t) => {
-  const { run, cluster, join, serving, status } = await waitingDatacenters(t);
+  const { run, cluster, join, serving, status } = await waitingDatacenters(t, 3, withoutWait);
   const statusesAt = (at: number) =>
     Promise.all(
       ["PUT /v1/kv/a", "GET /v1/kv/a", "GET /v1/kv/a?read=local", "GET /v1/kv?read=local", "GET /v1/backup", "GET /readyz"].map((request) =>
@@ -74,7 +74,7 @@ test("the cluster serves no client until every listed datacenter votes", async (
 });
 
 test("a datacenter that has lost its disk starts no second cluster", async (t) => {
-  const { run, cluster, clusterIds, join, serving, loseDisk, closePeerPort } = await waitingDatacenters(t);
+  const { run, cluster, clusterIds, join, serving, loseDisk, closePeerPort } = await waitingDatacenters(t, 3, withoutWait);
   await run(1, "init", ...all);
   await join(1, [2, 3]);
   await serving(1, 2, 3);
@@ -103,8 +103,24 @@ test("a datacenter that has lost its disk starts no second cluster", async (t) =
   assert.match((await run(2, "init", ...all, "--if-new")).stderr, /nothing was changed: dc-1 is in cluster \w+, dc-2 is in cluster/);
 });
 
+test("a script whose list the cluster has outgrown forms no second cluster after the listed datacenters lose their disks", async (t) => {
+  const { run, cluster, clusterIds, join, serving, loseDisk } = await waitingDatacenters(t, 5, withoutWait);
+  await run(1, "init", ...listOf(1, 2, 3, 4, 5));
+  await join(1, [2, 3, 4, 5]);
+  await serving(1, 2, 3, 4, 5);
+  await Promise.all([loseDisk(1), loseDisk(2)]);
+  await until("a heartbeat has arrived at both", () => [1, 2].every((n) => cluster.replica(n).report().addressed !== null));
+  const before = await clusterIds();
+
+  const job = await run(2, "init", ...listOf(1, 2), "--wait", "--if-new");
+  assert.deepEqual([job.code, job.stdout], [0, `cluster ${before[2]} exists already; nothing was changed\n`], job.stderr);
+  assert.match(job.stderr, /epoxy members rejoin dc-1.*epoxy members rejoin dc-2/s);
+  assert.equal((await run(1, "init", ...listOf(1, 2))).code, 1);
+  assert.deepEqual(await clusterIds(), before);
+});
+
 test("if the first replica loses its disk before the cluster has served, init says to start over", async (t) => {
-  const { run, join, loseDisk } = await waitingDatacenters(t);
+  const { run, join, loseDisk } = await waitingDatacenters(t, 3, withoutWait);
   await run(1, "init", ...all);
   await join(1, [2]);
   await loseDisk(1);
@@ -112,7 +128,7 @@ test("if the first replica loses its disk before the cluster has served, init sa
 });
 
 test("it names everything that is in the way, and changes nothing", async (t) => {
-  const { run, serve, loseDisk, closePeerPort, clusterIds } = await waitingDatacenters(t);
+  const { run, serve, loseDisk, closePeerPort, clusterIds } = await waitingDatacenters(t, 3, withoutWait);
   const refuses = async (args: string[], code: number, message: RegExp) => {
     const result = await run(2, "init", ...args);
     assert.match(result.stderr, message);
@@ -141,14 +157,14 @@ test("it names everything that is in the way, and changes nothing", async (t) =>
 });
 
 test("--single forms a cluster of one, which serves at once", async (t) => {
-  const { run, cluster } = await waitingDatacenters(t, 1);
+  const { run, cluster } = await waitingDatacenters(t, 1, withoutWait);
   assert.match((await run(1, "init", ...listOf(1), "--single", "--wait")).stdout, /^cluster \w+ was formed\n$/);
   await cluster.propose(1, set("a", "x"));
   assert.equal(await cluster.read(1, "a"), "x");
 });
 
 test("the cluster begins with the one store that holds a restored backup", async (t) => {
-  const { run, cluster, loseDisk, join, serving } = await waitingDatacenters(t);
+  const { run, cluster, loseDisk, join, serving } = await waitingDatacenters(t, 3, withoutWait);
   const restoreInto = (number: number) =>
     loseDisk(number, {
       async prepare() {

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { listOf, waitingDatacenters } from "../support/waiting-datacenters.ts";
+import { listOf, waitingDatacenters, withoutWait } from "../support/waiting-datacenters.ts";
 
 /** A formed cluster whose second datacenter records what it requests from the coordinator. */
 async function recordingCluster(t) {
-  const datacenters = await waitingDatacenters(t);
+  const datacenters = await waitingDatacenters(t, 3, withoutWait);
   const { run, join, serving, serve, cluster } = datacenters;
   await run(1, "init", ...listOf(1, 2, 3));
   await join(1, [2, 3]);

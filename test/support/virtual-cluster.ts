@@ -29,6 +29,8 @@ export type Process = {
   /** Its log messages at error level. */
   readonly errors: string[];
   readonly warnings: string[];
+  /** Requests from peers go to the newest process of the datacenter that has a peer port. */
+  readonly hasPeerPort: boolean;
   stop(): Promise<void>;
   /** Like kill -9: it stores nothing more and sends no more replies. */
   kill(): Promise<void>;
@@ -59,6 +61,7 @@ type SimDatacenter = { readonly number: number; disk: MemoryDisk; processes: Pro
 type StartOptions = {
   readonly name?: string;
   readonly loops?: "all" | "sync";
+  readonly hasPeerPort?: boolean;
   readonly store?: (store: Store) => Store;
   /** Replaces some of the clocks of this process. */
   readonly clocks?: Partial<Clock>;
@@ -144,7 +147,7 @@ export async function createMemoryCluster({
       const from = (replica().report().self ?? 0) as ReplicaId;
       const transit = intercept({ from, to: (there?.number ?? 0) as ReplicaId, request, traces: [...(traces ?? [])] });
       if (typeof transit === "number") await clock.sleep(transit, signal);
-      const process = there?.processes.at(-1);
+      const process = there?.processes.findLast(({ hasPeerPort }) => hasPeerPort);
       if (there === null || process === undefined || !isUp(datacenter.number, there.number) || transit === "lost") return never();
       const envelope = decodeRequest(LATEST_VERSION, encodeRequest(LATEST_VERSION, { header: replica().header(to), requests: [request] }));
       const replyEnvelope = await within(clock, replyOf(process, envelope), timeoutMs, signal);
@@ -168,7 +171,15 @@ export async function createMemoryCluster({
 
   async function start(
     number: number,
-    { name = `site-${number}`, loops = "all", store: wrap = (store) => store, permissions, clocks, ...cache }: StartOptions = {},
+    {
+      name = `site-${number}`,
+      loops = "all",
+      hasPeerPort = true,
+      store: wrap = (store) => store,
+      permissions,
+      clocks,
+      ...cache
+    }: StartOptions = {},
   ): Promise<Process> {
     const datacenter = datacenterOf(number);
     const store = openMemoryStore({
@@ -228,6 +239,7 @@ export async function createMemoryCluster({
       learnings,
       errors,
       warnings,
+      hasPeerPort,
       stop: async () => {
         leave();
         await replica.stop();

@@ -17,9 +17,12 @@ import { useSteadyTimeouts } from "./steady-server.ts";
 export const peerUrlOf = (datacenter: number) => `http://site-${datacenter}.test`;
 export const listOf = (...datacenters: number[]) => datacenters.map((each) => `dc-${each}=${peerUrlOf(each)}`);
 
-export async function waitingDatacenters(t: TestContext, count = 3) {
+/** For tests that need not spend real time on the wait of `epoxy init` for heartbeats. */
+export const withoutWait = { initListenMs: 0 };
+
+export async function waitingDatacenters(t: TestContext, count = 3, limits = {}) {
   useSteadyTimeouts(t);
-  const cluster = await createMemoryCluster({ datacenters: count, learns: false });
+  const cluster = await createMemoryCluster({ datacenters: count, learns: false, limits });
   t.after(() => cluster.stop());
   const peerPorts = new Map<string, string>();
   const apiUrls = new Map<number, string>();
@@ -59,7 +62,7 @@ export async function waitingDatacenters(t: TestContext, count = 3) {
     peerPorts.set(`site-${number}.test`, new URL(await listenForPeers(t, deps)).port);
   }
   async function startWorker(number: number): Promise<void> {
-    const { store } = await cluster.start(number, { name: `worker ${number}`, loops: "sync" });
+    const { store } = await cluster.start(number, { name: `worker ${number}`, loops: "sync", hasPeerPort: false });
     await until("the worker has written a heartbeat", async () =>
       ((await store.read("processes", [""]))[0]?.processes ?? []).some(({ name }) => name.startsWith("worker")),
     );

@@ -1,4 +1,4 @@
-/** The response to `POST /v1/cluster/init` once a listed datacenter is in a cluster. */
+/** The response to `POST /v1/cluster/init` once a listed datacenter is in a cluster, or a cluster takes it for a member. */
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Candidate } from "../../console/others.ts";
 import type { Surveyed } from "./candidate.ts";
@@ -42,6 +42,26 @@ export function existingCluster(all: readonly Surveyed[]): InitResponse | null {
     outside: outside.filter((reason) => reason !== null),
     waitingFor: all.flatMap((each, i) => (outside[i] === null ? (whyNotServing(each) ?? []) : [])),
   };
+}
+
+/**
+ * The cluster that sends heartbeats to listed datacenters whose stores are empty (RECONFIGURE step 0a). Null if none has sent any for
+ * `quietMs`, and all earlier senders may be listed datacenters, as when the stores of a whole cluster are emptied one after the other.
+ */
+export function addressingCluster(all: readonly Surveyed[], quietMs: number): InitResponse | null {
+  const addressed = all.flatMap(({ name, candidate }) => (candidate?.addressed == null ? [] : [{ name, ...candidate.addressed }]));
+  for (const clusterId of new Set(addressed.map((each) => each.clusterId))) {
+    const members = addressed.filter((each) => each.clusterId === clusterId);
+    const senders = [...new Set(members.flatMap((each) => each.senders))].filter((id) => !members.some((each) => each.id === id));
+    // Each listed datacenter that received no request may have been one of these senders.
+    if (senders.length <= all.length - members.length && members.every(({ agoMs }) => agoMs >= quietMs)) continue;
+    const outside = [
+      ...members.map(({ name }) => `${name} is a member, but has lost its data: run \`epoxy members rejoin ${name}\` at one that serves`),
+      "The cluster has members that are not listed, and they have sent heartbeats. If that cluster is gone for good, stop its remaining datacenters, and restart the listed ones",
+    ];
+    return { clusterId, created: false, forming: false, outside, waitingFor: [] };
+  }
+  return null;
 }
 
 function whyOutside({ name, candidate }: Surveyed, known: Candidate["members"], hasNeverServed: boolean): string | null {

@@ -4,7 +4,7 @@ import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Candidate, Others } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { type Listed, mismatchOf, obstaclesOf, ownCandidate, type Surveyed, survey } from "./candidate.ts";
-import { existingCluster, type InitResponse } from "./existing-cluster.ts";
+import { addressingCluster, existingCluster, type InitResponse } from "./existing-cluster.ts";
 import type { InitRequest } from "./init-request.ts";
 
 /**
@@ -36,12 +36,33 @@ export async function initCluster(deps: AppDeps, others: Peers, request: InitReq
   const [second] = rest;
   const checked = step === "route" && second !== undefined ? await forward(others, second, request, "check") : null;
   if (checked?.clusterId != null) return checked;
+  // A restore is a request for a new cluster, whatever is left of the old one.
+  const heard = first.candidate.state === "restored" ? null : await listenForCluster(deps, surveyAll);
+  if (heard !== null) return heard;
 
   const memberOf = ({ name, peerUrl, candidate: { apiUrl } }: Responded) => ({ name, peerUrl, apiUrl });
   const created = await deps.formCluster(memberOf(first), rest.map(memberOf));
   const formed = existingCluster(await surveyAll());
   if (formed === null) throw new EpoxyError("outcomeUnknown", "the new cluster is not in this datacenter's store: it is safe to retry");
   return { ...formed, created, ...(created && first.candidate.state === "restored" ? { restoredFrom: first.name } : {}) };
+}
+
+/**
+ * Step 0a: waits for the heartbeats of a cluster that has outgrown the list. The wait begins once all listed addresses respond, and not when
+ * the servers start, because DNS or a load balancer may lead to them only later.
+ *
+ * @throws EpoxyError as `foundersOf`
+ */
+async function listenForCluster(deps: AppDeps, surveyAll: () => Promise<readonly Surveyed[]>): Promise<InitResponse | null> {
+  const { initListenMs } = deps.limits;
+  const startMs = deps.clock.monotonicMs();
+  await deps.clock.sleep(initListenMs);
+  const all = await surveyAll();
+  const addressing = addressingCluster(all, deps.clock.monotonicMs() - startMs);
+  // The heartbeats may be those of a cluster that a concurrent run has just formed. A later survey finds its first replica.
+  const existing = existingCluster(await surveyAll()) ?? addressing;
+  if (existing === null) foundersOf(deps, all);
+  return existing;
 }
 
 async function surveyOne(deps: AppDeps, others: Peers, listed: Listed): Promise<Surveyed> {

@@ -1,6 +1,9 @@
-/** `--bootstrap` on an empty Redis, while Temporal has the workflows of a cluster of that name and none of its workers runs. */
+/** `--bootstrap` and `epoxy init` on an empty Redis, while Temporal has the workflows of a cluster of that name and none of its workers runs. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { formCluster } from "../../../server/bootstrap.ts";
+import { assemble, close } from "../../../server/components.ts";
+import { loadSettings } from "../../../server/settings/settings.ts";
 import { replicaWorkflowId } from "../../../workflows/messages.ts";
 import { peerPortOf, startWithBootstrap } from "../../support/bootstrapping.ts";
 import { createMemoryCluster, formed } from "../../support/memory-cluster.ts";
@@ -15,6 +18,23 @@ async function startEmpty(t: TestContext, cluster: string): Promise<string> {
   const redis = await startRedis();
   t.after(() => redis.stop());
   return startWithBootstrap(t, redis.url, { cluster, temporal: temporal.address });
+}
+
+/** Step 0b at dc-1, for a list with dc-2 and further datacenters at these addresses. */
+async function initEmpty(cluster: string, others: readonly string[]): Promise<boolean> {
+  const redis = await startRedis();
+  const flags = { name: "dc-1", cluster, store: redis.url, temporal: temporal.address, logLevel: "silent" };
+  const settings = loadSettings({ flags, environment: {} });
+  const components = await assemble(settings, "server", () => settings);
+  const [self, ...rest] = [await unusedUrl(), ...others].map((url, i) => ({ name: `dc-${i + 1}`, peerUrl: url, apiUrl: url }));
+  try {
+    await components.replica.start();
+    return await formCluster(components, self, rest);
+  } finally {
+    await components.replica.stop();
+    await close(components);
+    await redis.stop();
+  }
 }
 
 /** Lets a coordinator read a cluster of dc-1 and these others, and stops its worker. @returns the name of the cluster */
@@ -58,4 +78,12 @@ test("bootstrap is refused in a datacenter that was added later and has a Tempor
     return false;
   });
   assert.match(await startEmpty(t, "added"), /second cluster .* replica 4/);
+  assert.equal(await initEmpty("added", [await unusedUrl()]), true, "the replica may be one of a longer list");
+});
+
+test("init is refused if Temporal has a member that the list lacks, but not for listed ones that have moved", async (t) => {
+  const listed = await unusedUrl();
+  const name = await record(t, "c1", [listed, await unusedUrl()]);
+  await assert.rejects(initEmpty(name, [listed]), /second cluster "[^"]+": Temporal lists dc-3 .* cannot be checked\. .* members rejoin/);
+  assert.equal(await initEmpty(name, [await unusedUrl(), await unusedUrl()]), true);
 });
