@@ -1,5 +1,6 @@
 import type { Connection } from "@temporalio/client";
 import { type Finding, failure, finding } from "../../health/finding.ts";
+import { temporalMinorMin } from "../../scripts/tools.mjs";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { databaseOf, type StoreSettings } from "../../server/settings/store.ts";
@@ -38,7 +39,7 @@ export async function checkTemporal(address: string, givenNamespace: string | nu
       const { serverVersion } = await connection.withDeadline(Date.now() + temporalTimeoutMs, () =>
         connection.workflowService.getSystemInfo({}),
       );
-      return [finding("Temporal", true, `server ${serverVersion}`, ""), await checkSearchAttributes(connection, namespace)];
+      return [checkVersion(serverVersion), await checkSearchAttributes(connection, namespace)];
     } finally {
       await connection.close();
     }
@@ -52,6 +53,14 @@ export async function checkTemporal(address: string, givenNamespace: string | nu
       ),
     ];
   }
+}
+
+/** A managed service may report no version, or one of its own. */
+function checkVersion(version: string): Finding {
+  const [, major, minor] = /^v?(\d+)\.(\d+)\./.exec(version) ?? [];
+  const isTooOld = major === "1" && Number(minor) < temporalMinorMin;
+  const remedy = `upgrade it to 1.${temporalMinorMin} or newer: adding a datacenter needs workflow updates, which older servers may have turned off`;
+  return finding("Temporal", !isTooOld, `server ${version}`, remedy);
 }
 
 async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {
