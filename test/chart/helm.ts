@@ -29,8 +29,8 @@ export async function helm(args: readonly string[], values: object): Promise<str
   return (await running).stdout;
 }
 
-export async function render(values: object, release = "epoxy"): Promise<Manifest[]> {
-  const text = await helm(["template", release, chart, "--namespace", "stores", "--kube-version", "1.29.0"], { ...required, ...values });
+export async function render(values: object, release = "epoxy", path = chart): Promise<Manifest[]> {
+  const text = await helm(["template", release, path, "--namespace", "stores", "--kube-version", "1.29.0"], { ...required, ...values });
   // YAML 1.1, as Kubernetes reads it. A duplicate key is an error.
   return parseAllDocuments(text, { version: "1.1" }).flatMap((document) => {
     if (document.errors.length > 0) throw document.errors[0];

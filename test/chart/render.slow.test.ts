@@ -1,7 +1,7 @@
 /** What the chart renders and refuses. `npm run test:deploy` installs it. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
@@ -43,6 +43,12 @@ const valueSets = {
   },
   restore: { restoreMode: true, backup: { existingClaim: "backups" } },
   single: { datacenters: [datacenters[1]] },
+  ipv6: {
+    listenAddress: "::",
+    datacenters: datacenters.map(({ name }, i) => ({ name, peerUrl: `https://[fd00::${i}]:7111`, apiUrl: `https://[fd00::${i}]:7110` })),
+    serviceMonitor: { enabled: true },
+  },
+  formed: { initJob: { enabled: false }, podDisruptionBudget: { maxUnavailable: 1 } },
 };
 
 const rendered = {} as Record<keyof typeof valueSets, Manifest[]>;
@@ -54,6 +60,7 @@ const podOf = (manifest: Manifest): Manifest | undefined =>
 const podsOf = (manifests: readonly Manifest[]) => manifests.flatMap((manifest) => podOf(manifest) ?? []);
 const containersOf = ({ spec }: Manifest): Manifest[] => [...(spec.initContainers ?? []), ...spec.containers];
 const datacenterOf = (manifests: readonly Manifest[]) => containersOf(first(manifests, "StatefulSet").spec.template);
+const epoxyOf = (manifests: readonly Manifest[]) => datacenterOf(manifests).find(({ name }) => name === "epoxy") as Manifest;
 const envOf = ({ env }: Manifest) => Object.fromEntries(env.map(({ name, value }: Manifest) => [name, value]));
 
 describe("the chart", { skip: noHelm }, () => {
@@ -85,6 +92,49 @@ describe("the chart", { skip: noHelm }, () => {
     assert.deepEqual([...new Set(hooks)], ["test"]);
     const { command } = first(rendered.defaults, "Job").spec.template.spec.containers[0];
     assert.deepEqual(command, ["epoxy", "init", "--wait", "--if-new", ...datacenters.map(({ name, peerUrl }) => `${name}=${peerUrl}`)]);
+  });
+
+  test("the init Job can be turned off", () => assert.deepEqual(ofKind(rendered.formed, "Job"), []));
+
+  test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
+    assert.deepEqual(await render({ initJob: null, listenAddress: null }), rendered.defaults);
+  });
+
+  test("listens on IPv4 or on both families, and takes addresses in brackets", () => {
+    const listenersOf = (manifests: readonly Manifest[]) =>
+      ["API", "PEER", "METRICS"].map((port) => envOf(epoxyOf(manifests))[`EPOXY_${port}_LISTEN`]);
+    assert.deepEqual(listenersOf(rendered.defaults), ["0.0.0.0:7110", "0.0.0.0:7111", "0.0.0.0:7119"]);
+    assert.deepEqual(listenersOf(rendered.ipv6), ["[::]:7110", "[::]:7111", "[::]:7119"]);
+    assert.equal(first(rendered.ipv6, "Job").spec.template.spec.containers[0].command.at(-1), "osaka=https://[fd00::2]:7111");
+    assert.equal(first(rendered.ipv6, "ServiceMonitor").spec.endpoints[0].tlsConfig.serverName, "fd00::1");
+  });
+
+  test("extraEnv replaces any variable of the chart, so that no name occurs twice", async () => {
+    const extraEnv = epoxyOf(rendered.everything).env.map(({ name }: Manifest) => ({ name, value: `another ${name}` }));
+    assert.deepEqual(epoxyOf(await render({ ...valueSets.everything, extraEnv })).env, extraEnv);
+  });
+
+  test("the bundled images name their registry", () => {
+    const bundled = datacenterOf(rendered.defaults).filter(({ name }) => name !== "epoxy");
+    assert.deepEqual(
+      bundled.map(({ image }) => image.split(":")[0]),
+      ["docker.io/valkey/valkey", "docker.io/temporalio/temporal"],
+    );
+  });
+
+  test("a budget of one allows the eviction of a pod that is not Ready, and a budget of none does not", () => {
+    const policies = [rendered.formed, rendered.defaults].map((each) => first(each, "PodDisruptionBudget").spec.unhealthyPodEvictionPolicy);
+    assert.deepEqual(policies, ["AlwaysAllow", undefined]);
+  });
+
+  test("can be a conditional dependency", async (t) => {
+    const parent = mkdtempSync(join(tmpdir(), "epoxy-chart-"));
+    t.after(() => rmSync(parent, { recursive: true }));
+    cpSync(chart, join(parent, "charts/epoxy"), { recursive: true });
+    const dependencies = [{ name: "epoxy", version: "*", condition: "epoxy.enabled" }];
+    writeFileSync(join(parent, "Chart.yaml"), JSON.stringify({ apiVersion: "v2", name: "parent", version: "1.0.0", dependencies }));
+    assert.deepEqual(await render({ epoxy: { ...required, enabled: true } }, "epoxy", parent), rendered.defaults);
+    assert.deepEqual(await render({ epoxy: { enabled: false } }, "epoxy", parent), []);
   });
 
   test("an upgrade changes no immutable field", async () => {
@@ -157,7 +207,7 @@ describe("the chart", { skip: noHelm }, () => {
   });
 
   test("in restore mode, nothing runs Epoxy", () => {
-    const epoxy = datacenterOf(rendered.restore).find(({ name }) => name === "epoxy") as Manifest;
+    const epoxy = epoxyOf(rendered.restore);
     assert.doesNotMatch(epoxy.command.join(" "), /epoxy/);
     assert.deepEqual([epoxy.livenessProbe, ofKind(rendered.restore, "Job"), ofKind(rendered.restore, "CronJob")], [undefined, [], []]);
   });
@@ -198,6 +248,7 @@ describe("the chart", { skip: noHelm }, () => {
     ["a name that is not listed", { name: "tokio" }, /name is tokio, but datacenters has only osaka, paris, tokyo/],
     ["an address that is listed twice", { datacenters: [...datacenters, { ...paris, name: "lyon" }] }, /peer\.paris\S+ twice/],
     ["a URL without TLS", { name: "paris", datacenters: [{ ...paris, peerUrl: "http://paris:7111" }] }, /peerUrl/],
+    ["a listen address that the probes would not reach", { listenAddress: "127.0.0.1" }, /listenAddress/],
     ["an unknown value", { bootstrap: true }, /bootstrap/],
     ["a misspelt value", { valkey: { storage: { sise: "1Gi" } } }, /sise/],
     ["bootstrap as a variable", { extraEnv: [{ name: "EPOXY_BOOTSTRAP", value: "true" }] }, /would start a second cluster/],

@@ -26,7 +26,7 @@ export async function prepareRegions(node: KubeNode): Promise<void> {
 
   // The images get the names that the guide and values.yaml give them.
   const chartImages = await output(node, "helm template deploy/helm/epoxy --values -", { input: JSON.stringify(minimalValues) });
-  const inChart = (name: string) => `docker.io/${new RegExp(`image: "(\\w+/${name}:.*)"`).exec(chartImages)?.[1]}`;
+  const inChart = (name: string) => `${new RegExp(`image: "(docker\\.io/\\w+/${name}:.*)"`).exec(chartImages)?.[1]}`;
   const names = [
     [references.epoxy, "registry.example.com/epoxy:0.2.0"],
     [references.epoxyNext, "registry.example.com/epoxy:0.3.0"],

@@ -14,6 +14,11 @@ datacenters: []
 # write-token, read-token, store-password, ca.crt, tls.crt and tls.key. It is mounted at /etc/epoxy/secret.
 existingSecret: ""
 
+# The Job that forms the cluster from `datacenters`. It runs again whenever its pod changes, for example at an upgrade. Turn it off once
+# the cluster is formed, unless you keep `datacenters` equal to the members in every release.
+initJob:
+  enabled: true
+
 # The cluster's name, the same in every release.
 cluster: default
 
@@ -24,12 +29,15 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The address of all three ports. "::" accepts IPv6 and IPv4, and is needed where pods have IPv6 as their first or only family.
+listenAddress: 0.0.0.0
 logLevel: info
 # After SIGTERM the server fails /readyz but keeps serving for this long, so that Services and load balancers stop sending requests first.
 shutdownDelaySeconds: 5
 # Whether API clients must present a certificate from the CA in ca.crt, in addition to a token.
 requireClientCertificates: false
-# More variables for the server and the worker (docs/configuration.md), as in a container's `env`.
+# More variables for the server and the worker (docs/configuration.md), as in a container's `env`. Each replaces the chart's variable of
+# the same name.
 extraEnv: []
 # For the server and the worker together.
 resources:
@@ -40,7 +48,7 @@ resources:
 store: valkey
 
 valkey:
-  image: { repository: valkey/valkey, tag: "9.0", pullPolicy: IfNotPresent }
+  image: { repository: docker.io/valkey/valkey, tag: "9.0", pullPolicy: IfNotPresent }
   # `maxmemory` is two thirds of the memory limit. Valkey needs the rest to rewrite its append-only file.
   resources:
     requests: { cpu: 250m, memory: 1536Mi }
@@ -54,7 +62,7 @@ temporal:
   address: ""
   namespace: default
   # These apply to the bundled Temporal only.
-  image: { repository: temporalio/temporal, tag: "1.7.0", pullPolicy: IfNotPresent }
+  image: { repository: docker.io/temporalio/temporal, tag: "1.7.0", pullPolicy: IfNotPresent }
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 1Gi }
@@ -81,7 +89,7 @@ networkPolicy:
   monitoring: [] # port 7119; these sources are also added to a nonempty `clients`
 
 # A budget cannot see the datacenters in other Kubernetes clusters. With 0, a node drain waits until you delete the pod. With 1, it
-# evicts the pod even if another datacenter is down.
+# evicts the pod even if it is not Ready or another datacenter is down.
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 0

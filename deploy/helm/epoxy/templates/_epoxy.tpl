@@ -30,10 +30,16 @@ ports:
   - { name: peer, containerPort: 7111 }
   - { name: worker, containerPort: 7119 }
 env:
-  {{- include "epoxy.settings" . | nindent 2 }}
-  {{- /* For `kubectl exec … epoxy`. */}}
-  - { name: EPOXY_API, value: "https://127.0.0.1:7110" }
-  {{- include "epoxy.clientEnv" . | nindent 2 }}
+  {{- /* Server-side apply refuses a name that occurs twice. */}}
+  {{- $replaced := dict }}
+  {{- range .Values.extraEnv }}
+  {{- $_ := set $replaced .name true }}
+  {{- end }}
+  {{- range include "epoxy.settings" . | fromYamlArray }}
+  {{- if not (hasKey $replaced .name) }}
+  - {{ toJson . }}
+  {{- end }}
+  {{- end }}
   {{- range .Values.extraEnv }}
   {{- if eq .name "EPOXY_BOOTSTRAP" }}
   {{- fail "extraEnv has EPOXY_BOOTSTRAP, with which an emptied volume would start a second cluster: remove it, the init Job forms the cluster" }}
@@ -51,13 +57,15 @@ volumeMounts:
 {{/* Neither `bootstrap` nor `replicas` is set, so a pod on an empty volume only waits. */}}
 {{- define "epoxy.settings" -}}
 {{- $self := include "epoxy.self" . | fromJson -}}
+{{- /* `helm upgrade --reuse-values` leaves out the defaults that an older chart lacked. */ -}}
+{{- $host := ternary "[::]" "0.0.0.0" (eq (.Values.listenAddress | default "") "::") -}}
 - { name: EPOXY_NAME, value: {{ quote $self.name }} }
 - { name: EPOXY_CLUSTER, value: {{ quote .Values.cluster }} }
 - { name: EPOXY_API_URL, value: {{ quote $self.apiUrl }} }
 - { name: EPOXY_PEER_URL, value: {{ quote $self.peerUrl }} }
-- { name: EPOXY_API_LISTEN, value: "0.0.0.0:7110" }
-- { name: EPOXY_PEER_LISTEN, value: "0.0.0.0:7111" }
-- { name: EPOXY_METRICS_LISTEN, value: "0.0.0.0:7119" }
+- { name: EPOXY_API_LISTEN, value: "{{ $host }}:7110" }
+- { name: EPOXY_PEER_LISTEN, value: "{{ $host }}:7111" }
+- { name: EPOXY_METRICS_LISTEN, value: "{{ $host }}:7119" }
 - { name: EPOXY_LOG_LEVEL, value: {{ .Values.logLevel }} }
 - { name: EPOXY_SHUTDOWN_DELAY_MS, value: {{ mul .Values.shutdownDelaySeconds 1000 | quote }} }
 - { name: EPOXY_TEMPORAL, value: {{ .Values.temporal.address | default "127.0.0.1:7233" | quote }} }
@@ -80,4 +88,7 @@ volumeMounts:
 {{- if .Values.requireClientCertificates }}
 - { name: EPOXY_API_TLS_CA, value: /etc/epoxy/secret/ca.crt }
 {{- end }}
+{{- /* For `kubectl exec … epoxy`. */}}
+- { name: EPOXY_API, value: "https://127.0.0.1:7110" }
+{{ include "epoxy.clientEnv" . }}
 {{- end }}

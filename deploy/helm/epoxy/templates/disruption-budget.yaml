@@ -7,6 +7,10 @@ metadata:
   labels: {{- include "epoxy.labels" . | nindent 4 }}
 spec:
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
+  {{- if .Values.podDisruptionBudget.maxUnavailable }}
+  # By default, a pod that is not Ready has used up the budget, and blocks a drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
   selector:
     matchLabels: {{- include "epoxy.selector" . | nindent 6 }}
 {{- end }}

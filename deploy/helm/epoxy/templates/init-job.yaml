@@ -2,7 +2,7 @@
 Forms the cluster once all datacenters respond, and changes nothing if any of them is in a cluster already. It is no hook, because Helm
 waits for a hook, and this Job waits for the other releases. A list of one gets no Job: with an emptied volume, it would form a new cluster.
 */ -}}
-{{- if and (gt (len .Values.datacenters) 1) (not .Values.restoreMode) -}}
+{{- if and (gt (len .Values.datacenters) 1) (not .Values.restoreMode) (dig "initJob" "enabled" true .Values.AsMap) -}}
 {{- $command := list "epoxy" "init" "--wait" "--if-new" -}}
 {{- range .Values.datacenters -}}
   {{- $command = append $command (printf "%s=%s" .name .peerUrl) -}}
