@@ -110,11 +110,20 @@ function checkMember(member: Health, survey: Survey): Finding[] {
       ),
     ];
   if (member.tlsHint !== null) return [finding(name, false, member.problems.join("; "), member.tlsHint)];
+  if (conditionOf(member, members) === "not reached by peers") {
+    const peerUrl = cluster.replicas.find(({ id }) => id === member.id)?.peerUrl;
+    const remedy =
+      'check the network and its peer port, and their logs for the reason. If its address has changed: docs/operating/members.md, "Move to another address"';
+    const unreached = finding(name, false, `its peers do not reach it at ${peerUrl}`, remedy);
+    // A wrong clock or a store's warning may be the cause.
+    return member.reachable ? [unreached, ...checkRunning(name, member, survey).filter(({ check }) => check !== name)] : [unreached];
+  }
   if (!member.reachable) {
     const start = `start its servers, or repair the connection to ${member.apiUrl}`;
     const replace = `${takeover}epoxy members replace ${member.id} … (docs/operating/members.md, "Replace")`;
     const found = `${conditionOf(member, members) === "down" ? `${member.name} is down: ` : ""}${member.problems.join("; ")}`;
-    if (!isGone(member)) return [finding(name, false, found, `its peers reach it, so check the connection from here to ${member.apiUrl}`)];
+    const evidence = members.some(({ hears }) => hears?.heard.includes(member.id)) ? "its peers reach it" : "it runs";
+    if (!isGone(member)) return [finding(name, false, found, `${evidence}, so check the connection from here to ${member.apiUrl}`)];
     const waits = member.id === coordinator && reconfiguration === null ? "it has the coordinator, so membership changes wait: " : "";
     return [finding(name, false, found, hasQuorum ? `${waits}${start}; if it is lost for good: ${replace}` : `${start}. ${noQuorum}`)];
   }
@@ -136,7 +145,9 @@ function checkMember(member: Health, survey: Survey): Finding[] {
 function checkRunning(name: string, member: Health, { members }: Survey): Finding[] {
   const isOut = (each: Health) => isGone(each) || hasStoreFault(each);
   // A datacenter that is being added responds to no heartbeat until it has joined.
-  const excused = members.filter((each) => isOut(each) || (each.status === "joining" && !each.votes)).map(({ id }) => id);
+  const isExcused = (each: Health) =>
+    isOut(each) || (each.status === "joining" && !each.votes) || conditionOf(each, members) === "not reached by peers";
+  const excused = members.filter(isExcused).map(({ id }) => id);
   const voters = members.filter(({ votes }) => votes);
   // Without a majority no voter is ready. The findings are the voters that are gone, not those that wait for them.
   const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;

@@ -1,5 +1,5 @@
 /** The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and what that means for writes. */
-import { type Condition, conditionOf } from "./condition.ts";
+import { type Condition, conditionOf, VOTING } from "./condition.ts";
 import type { Health } from "./member.ts";
 
 /** `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to accept writes. */
@@ -7,9 +7,6 @@ export type Summary = { readonly state: "healthy" | "degraded" | "unavailable"; 
 
 type Classified = Health & { readonly condition: Condition };
 type Effect = { readonly writable: boolean; readonly text: string };
-
-/** The conditions of a voter that takes part in a quorum. */
-const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
 
 /** @param elsewhere how the user gets to another datacenter */
 export function summarize(health: readonly Health[], elsewhere = "with --api URL"): Summary {
@@ -50,6 +47,7 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
     ...is("unreachable", "unreachable from here"),
     ...is("not ready"),
     ...(hasQuorum ? is("no quorum", "partitioned from the other voters") : []),
+    ...fault(({ condition }) => condition === "not reached by peers", "is not reached by its peers", "are not reached by their peers"),
     ...is("catching up"),
     ...is("API unreachable", "up but unreachable from here"),
     ...has((member) => member.votes && isUp(member) && missesPeer(member), "lost contact with a voter"),
@@ -71,6 +69,9 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
   const usable = voting.length > 0 ? voting : having("no quorum");
   const ifDown = unknown.length === 0 ? "" : `if ${listed(unknown.map(nameOf), "and")} ${unknown.length === 1 ? "is" : "are"} down, `;
   if (voters.length === 0) return { writable: false, text: `no voter is known here: choose another datacenter ${elsewhere}` };
+  // A voter that its peers do not reach helps none of them, but its own requests can still get a quorum.
+  const [unreached] = having("not reached by peers");
+  if (voting.length === 0 && unreached !== undefined) return { writable: true, text: `${unreached.name} still reports a quorum` };
   // A voter without a quorum of its own still votes for the peers that reach it.
   const reachedBy = ({ hears }: Classified) => having("no quorum").filter(({ id }) => hears?.heard.includes(id));
   const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);

@@ -20,6 +20,7 @@ const TONES: Readonly<Record<Condition, Tone>> = {
   "catching up": "warning",
   "no quorum": "warning",
   "not ready": "bad",
+  "not reached by peers": "bad",
   "API unreachable": "warning",
   unreachable: "warning",
   down: "bad",

@@ -23,6 +23,7 @@ const down: Datacenter = { isDown: true };
 const alone: Datacenter = { problems: ["only 1 of 3 voters can be reached"] };
 const spoke: Datacenter = { problems: ["only 2 of 4 voters can be reached"] };
 const learner: Datacenter = { listed: "learning", problems: ["this replica is learning: it does not vote yet"] };
+const misses3: Datacenter = { silent: [3] };
 const full: Datacenter = { problems: ["Redis is at its maxmemory (1 bytes) and refuses every write"] };
 const frozen: Datacenter = { own: { frozenEpoch: { epoch: 4, sinceMs: 20_000, cause: null } } };
 const noWorker = { own: { hasWorker: false } };
@@ -88,6 +89,14 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
   [[up, spoke, spoke, spoke], 3, "dc-2, dc-3 and dc-4 are partitioned from the other voters; dc-1 still reports a quorum"],
   [[up, { silent: [3] }, { silent: [2] }], 3, "dc-2 and dc-3 have lost contact with a voter; writes survive 1 failure"],
   [[up, up, { apiIsDown: true }], 3, "dc-3 is up but unreachable from here; writes survive 1 failure"],
+  [[misses3, misses3, up], 3, "dc-3 is not reached by its peers; one more failure stops writes"],
+  [[misses3, misses3, { apiIsDown: true }], 3, "dc-3 is not reached by its peers; one more failure stops writes"],
+  [[misses3, misses3, up, misses3, down], 3, "dc-5 is down, dc-3 is not reached by its peers; one more failure stops writes"],
+  [
+    [{ ...alone, ...misses3 }, down, up],
+    3,
+    "dc-2 is down, dc-1 is partitioned from the other voters, dc-3 is not reached by its peers; dc-3 still reports a quorum",
+  ],
   [[up, full, down], 4, "dc-3 is down, dc-2 is not ready; writes have stopped: repair dc-2 or dc-3"],
   [[up, up, { problems: ["it has yet to execute 9 instances"] }], 3, "dc-3 is catching up; writes survive 1 failure"],
   [[up, up, { listed: "leaving", votes: true }], 0, "all 3 voters are ready; writes survive 1 failure"],
@@ -138,6 +147,15 @@ test("status and doctor name a joining datacenter that has no worker", async (t)
   assert.deepEqual([replicas[0]?.hasWorker, replicas[3]?.hasWorker], [null, false]);
   const doctor = await run("doctor");
   assert.deepEqual([doctor.code, doctor.stdout.match(/^BAD.*/gm)], [1, ["BAD\tdatacenter 4 (dc-4) worker\tdc-4 has no worker"]]);
+});
+
+test("doctor names the address at which the peers do not reach a datacenter, and blames no other", async (t) => {
+  for (const moved of [up, { apiIsDown: true }]) {
+    const { stdout } = await (await serve(t, [misses3, misses3, moved]))("doctor");
+    assert.deepEqual(stdout.match(/^BAD.*/gm), ["BAD\tdatacenter 3 (dc-3)\tits peers do not reach it at http://127.0.0.1:3"]);
+    assert.match(stdout, /^datacenter 3 \(dc-3\): .*"Move to another address"$/m);
+    assert.doesNotMatch(stdout, /its peers reach it/);
+  }
 });
 
 test("doctor blames a store that is down, and not the network", async (t) => {

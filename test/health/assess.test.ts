@@ -28,6 +28,19 @@ test("a healthy cluster has no problems, and a datacenter that is down is one", 
   assert.deepEqual(problemsOf({ 3: null }), ["datacenter 3 (dc-3): dc-3 is down: no report from http://peer (connection refused)"]);
 });
 
+test("the queried datacenter counts as a failure if no other voter reaches it", () => {
+  const reaching = (other: number) => ({
+    peers: [
+      { id: 1, reachable: false },
+      { id: other, reachable: true },
+    ],
+  });
+  const changes = { 2: reaching(3), 3: reaching(2) };
+  assert.equal(assessed(changes).summary.text, "dc-1 is not reached by its peers; one more failure stops writes");
+  assert.deepEqual(problemsOf(changes), ["datacenter 1 (dc-1): its peers do not reach it at http://peer"]);
+  assert.match(assessed({ 2: reaching(3) }).summary.text, /^dc-2 has lost contact with a voter; writes survive 1 failure/);
+});
+
 test("a clock that was not measured is not reported as correct", () => {
   const checks = assessed({ 2: { clockAheadMs: 0 } }).findings.map(({ check }) => check);
   assert.deepEqual(

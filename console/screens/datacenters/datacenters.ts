@@ -35,6 +35,7 @@ function stateOf(
   const problem = problems.join("; ");
   if (condition === "down") return { condition, problem: `it does not respond (${problem})` };
   if (condition === "not ready") return { condition: "notReady", problem };
+  if (condition === "not reached by peers") return { condition: "notReady", problem: "the other voters do not reach its peer address" };
   if (condition === "unreachable") return { condition: "unknown", problem };
   // A voter that is catching up, or only lacks a quorum, still counts towards one.
   return { condition: "up", problem: condition === "ready" ? null : problem };
