@@ -11,6 +11,11 @@ import type { Secret } from "./secret.ts";
 export const TOKEN_CHARACTERS_MIN = 16;
 export const TOKEN_CHARACTERS_MAX = 4_096;
 
+/** Whether the text has the characters and the minimum length of a token. */
+export function isWellFormedToken(text: string): boolean {
+  return /^[\x21-\x7e]+$/.test(text) && text.length >= TOKEN_CHARACTERS_MIN;
+}
+
 /** Each scope includes the ones before it. */
 export const SCOPES = ["read", "write", "admin"] as const;
 export type Scope = (typeof SCOPES)[number];
@@ -51,11 +56,16 @@ export function hasPermission(permissions: TokenPermissions, scope: Scope, keyOr
   return permissions.some((permission) => includes(permission, scope) && keyOrPrefix.startsWith(permission.prefix ?? ""));
 }
 
+/** The prefixes for which the permissions grant `scope`. */
+export function prefixesOf(permissions: TokenPermissions, scope: Scope): string[] {
+  return permissions.filter((permission) => includes(permission, scope)).map(({ prefix = "" }) => prefix);
+}
+
 /** @throws EpoxyError forbidden unless `hasPermission` */
 export function checkPermission(permissions: TokenPermissions, scope: Scope, keyOrPrefix: string): void {
   if (hasPermission(permissions, scope, keyOrPrefix)) return;
   checkScope(permissions, scope);
-  const prefixes = permissions.filter((permission) => includes(permission, scope)).map(({ prefix = "" }) => JSON.stringify(textOf(prefix)));
+  const prefixes = prefixesOf(permissions, scope).map((prefix) => JSON.stringify(textOf(prefix)));
   const wanted = keyOrPrefix === "" ? "this needs a token for all keys" : "this token is not for this key";
   throw new EpoxyError("forbidden", `${wanted}: its scope ${scope} is for keys that begin with ${prefixes.join(" or ")}`);
 }

@@ -1,11 +1,14 @@
 /** Authorizes proposals and lease operations for tokens that are limited to a prefix. */
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { Command, Key, LeaseId } from "../../protocol/types.ts";
-import { checkPermission, hasPermission, type TokenPermissions } from "../access/tokens.ts";
+import type { Command, Key, KeyState, LeaseId } from "../../protocol/types.ts";
+import { checkPermission, hasPermission, prefixesOf, type Scope, type TokenPermissions } from "../access/tokens.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 
 type Deps = Pick<AppDeps, "replica">;
+type Attach = Extract<Command, { kind: "attach" }>;
+
+const READ_TIMEOUT_MS = 5_000;
 
 /** Such a token passes every check of this file. */
 export function mayWriteAllKeys(permissions: TokenPermissions): boolean {
@@ -14,7 +17,7 @@ export function mayWriteAllKeys(permissions: TokenPermissions): boolean {
 
 /** @throws EpoxyError forbidden */
 export async function checkCommands(deps: Deps, permissions: TokenPermissions, commands: readonly Command[]): Promise<void> {
-  const leases = new Set<LeaseId>();
+  const attaches: Attach[] = [];
   const checkAll = (list: readonly Command[]): void => {
     for (const command of list) {
       if (command.kind === "txn") {
@@ -23,25 +26,41 @@ export async function checkCommands(deps: Deps, permissions: TokenPermissions, c
       } else {
         // Commands without a key are internal, so they need permission for all keys.
         checkPermission(permissions, command.kind === "get" ? "read" : "write", "key" in command ? command.key : "");
-        if (command.kind === "attach") leases.add(command.lease);
+        if (command.kind === "attach") attaches.push(command);
       }
     }
   };
   checkAll(commands);
-  for (const lease of leases) await checkLease(deps, permissions, lease);
+  for (const lease of new Set(attaches.map((attach) => attach.lease))) {
+    if (!(await hasKeyOutside(deps, lease, prefixesOf(permissions, "write")))) continue;
+    for (const attach of attaches) if (attach.lease === lease && !(await addsNoKey(deps, attach))) throw forbiddenLease("write");
+  }
 }
 
 /**
- * As in etcd, using a lease requires write permission for all its keys, as this datacenter knows them. Otherwise a client could delete
- * other keys by revoking it, or attach a key that the lease's owner may not write.
+ * Whether the command only rewrites a key that has this lease already. It also adds no key if it expects an outdated version: that is an
+ * update which lost a race, and its client needs the failed condition to retry.
+ */
+async function addsNoKey({ replica }: Deps, { key, lease, expect }: Attach): Promise<boolean> {
+  const holdsFor = (state: KeyState) =>
+    state.lease === lease || (expect?.kind === "version" && expect.version > 0 && expect.version < state.version);
+  // The client may have read a state that this replica has not executed yet.
+  return holdsFor(await replica.read(key, "local", READ_TIMEOUT_MS)) || holdsFor(await replica.read(key, "linearizable", READ_TIMEOUT_MS));
+}
+
+/**
+ * As in etcd, using a lease requires permission for all its keys, as this datacenter knows them. Otherwise a client could list other keys,
+ * delete them by revoking it, or attach a key that the lease's owner may not write.
  *
  * @throws EpoxyError forbidden
  */
-export async function checkLease({ replica }: Deps, permissions: TokenPermissions, lease: LeaseId): Promise<void> {
-  if (mayWriteAllKeys(permissions)) return;
-  for await (const keys of keysOf(replica, lease))
-    if (!keys.every((key) => hasPermission(permissions, "write", key)))
-      throw new EpoxyError("forbidden", "the lease has keys that this token may not write: grant a lease for your own keys");
+export async function checkLease(deps: Deps, permissions: TokenPermissions, scope: Scope, lease: LeaseId): Promise<void> {
+  if (!hasPermission(permissions, scope, "") && (await hasKeyOutside(deps, lease, prefixesOf(permissions, scope))))
+    throw forbiddenLease(scope);
+}
+
+function forbiddenLease(scope: Scope): EpoxyError {
+  return new EpoxyError("forbidden", `the lease has keys that this token may not ${scope}: grant a lease for your own keys`);
 }
 
 /**
@@ -50,21 +69,37 @@ export async function checkLease({ replica }: Deps, permissions: TokenPermission
  *
  * @throws EpoxyError forbidden
  */
-export async function checkRenewal({ replica }: Deps, permissions: TokenPermissions, lease: LeaseId): Promise<void> {
+export async function checkRenewal(deps: Deps, permissions: TokenPermissions, lease: LeaseId): Promise<void> {
   if (mayWriteAllKeys(permissions)) return;
-  let hasKeys = false;
-  for await (const keys of keysOf(replica, lease)) {
-    if (keys.some((key) => hasPermission(permissions, "write", key))) return;
-    hasKeys ||= keys.length > 0;
-  }
-  if (hasKeys) throw new EpoxyError("forbidden", "this token may write none of the keys of this lease: grant a lease for your own keys");
+  const first = await nextKey(deps, lease, null);
+  if (first === undefined || hasPermission(permissions, "write", first)) return;
+  for (const prefix of prefixesOf(permissions, "write"))
+    if ((await nextKey(deps, lease, lastKeyBefore(prefix)))?.startsWith(prefix)) return;
+  throw new EpoxyError("forbidden", "this token may write none of the keys of this lease: grant a lease for your own keys");
 }
 
-async function* keysOf(replica: Deps["replica"], lease: LeaseId): AsyncGenerator<readonly Key[]> {
+/** Skips the range of each prefix, so it reads at most one key more than there are prefixes, however many keys the lease has. */
+async function hasKeyOutside(deps: Deps, lease: LeaseId, prefixes: readonly string[]): Promise<boolean> {
   for (let after: Key | null = null; ; ) {
-    const { keys, next }: Awaited<ReturnType<typeof replica.leaseKeys>> = await replica.leaseKeys(lease, after, fixedLimits.listEntriesMax);
-    yield keys;
-    if (next === null) return;
-    after = next;
+    const key: Key | undefined = await nextKey(deps, lease, after);
+    if (key === undefined) return false;
+    const prefix = prefixes.find((each) => key.startsWith(each));
+    if (prefix === undefined) return true;
+    after = lastKeyOf(prefix);
   }
+}
+
+async function nextKey({ replica }: Deps, lease: LeaseId, after: Key | null): Promise<Key | undefined> {
+  return (await replica.leaseKeys(lease, after, 1)).keys[0];
+}
+
+/** The greatest possible key with this prefix. */
+function lastKeyOf(prefix: string): Key {
+  return prefix.padEnd(fixedLimits.keyBytesMax, "\xff") as Key;
+}
+
+/** The greatest possible key below a prefix that is not empty. */
+function lastKeyBefore(prefix: string): Key {
+  const [head, last] = [prefix.slice(0, -1), prefix.charCodeAt(prefix.length - 1)];
+  return last === 0 ? (head as Key) : lastKeyOf(head + String.fromCharCode(last - 1));
 }

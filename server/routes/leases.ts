@@ -91,7 +91,11 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
     const { limit, cursor = "" } = parseQuery(request.originalUrl, ["limit", "cursor"]);
     const id = leaseOfPath(request);
     const lease = (await replica.lease(id)) ?? notFound();
-    const { keys, next } = await replica.leaseKeys(id, keyOfCursor(cursor), limitOf(limit));
+    const [after, count] = [keyOfCursor(cursor), limitOf(limit)];
+    // The whole lease is checked. A refusal that depended on the cursor would reveal the names of other keys, by binary search.
+    await checkLease(deps, request.permissions, "read", id);
+    const { keys, next } = await replica.leaseKeys(id, after, count);
+    // A key may have been attached since the check.
     for (const key of keys) checkPermission(request.permissions, "read", key);
     return { ...lease, leftMs: Math.round(lease.leftMs), keys: keys.map(keyToJson), cursor: cursorOf(next) };
   });
@@ -134,7 +138,7 @@ async function checkRevocation(
   // knows all keys that the client can have seen with the lease.
   const barrier = { kind: "endLease", lease, renewals: Number.MAX_SAFE_INTEGER } as const;
   await deps.replica.propose({ commands: [barrier], idempotencyKey: null, timeoutMs });
-  await checkLease(deps, permissions, lease);
+  await checkLease(deps, permissions, "write", lease);
 }
 
 function leaseOfPath({ params }: FastifyRequest): LeaseId {
