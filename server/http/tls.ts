@@ -3,6 +3,7 @@ import { Server, type ServerOptions } from "node:https";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 import type { FastifyInstance } from "fastify";
+import { closeOnCaRemoval } from "../access/ca-removal.ts";
 import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 import { refuseOnSocket } from "./errors.ts";
@@ -91,12 +92,22 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
   });
   if (!isMutual) return;
 
+  const register = closeOnCaRemoval(tls);
+  // A handshake uses the CA file of the moment when its TCP connection was accepted. Only the addresses link that socket to the TLS socket.
+  const caAtAccept = new Map<string, { readonly ca: Tls["ca"] }>();
+  const addressesOf = (socket: Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+  server.on("connection", (socket: Socket) => {
+    const [addresses, accepted] = [addressesOf(socket), { ca: tls.now()?.ca ?? null }];
+    caAtAccept.set(addresses, accepted);
+    socket.once("close", () => caAtAccept.get(addresses) === accepted && caAtAccept.delete(addresses));
+  });
   server.on("secureConnection", (socket: TLSSocket) => {
     // A connection comes again after an upgrade request that was ignored.
     if (verdicts.has(socket)) return;
     const refusal = refusalOf(socket, policy);
     verdicts.set(socket, refusal);
     if (refusal !== null) socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
+    else register(socket, caAtAccept.get(addressesOf(socket))?.ca ?? tls.now()?.ca ?? null);
   });
   app.addHook("onRequest", ({ raw, routeOptions }, reply, done) => {
     if (policy.exempt.includes(routeOptions.url ?? "") || !app.rejectUntrusted(raw.socket)) return done();
@@ -109,7 +120,8 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
 /** null: the client has a certificate from our CA. */
 function refusalOf(socket: TLSSocket, { caSetting, remedy }: ClientPolicy): string | null {
   // Node reports every resumed session as authorized, even that of a client without a certificate.
-  if (socket.getPeerX509Certificate() === undefined) return `clients need a certificate from the CA in ${caSetting} here: ${remedy}`;
+  // `getPeerX509Certificate` would drop the intermediate CAs from the connection, which ca-removal.ts needs.
+  if (socket.getPeerCertificate()?.raw === undefined) return `clients need a certificate from the CA in ${caSetting} here: ${remedy}`;
   return socket.authorized
     ? null
     : `the client's certificate is refused here (${socket.authorizationError}): renew it, or compare ${caSetting}`;

@@ -1,5 +1,7 @@
 /** Connections to other datacenters: by TLS where the URL begins with https://, with the certificate that this datacenter has now. */
+import { TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
+import { closeOnCaRemoval } from "../access/ca-removal.ts";
 import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
 
@@ -19,5 +21,12 @@ export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectP
   onChange(() => {
     connect = make();
   });
-  return (options, callback) => connect(options, callback);
+  const register = closeOnCaRemoval({ now, onChange });
+  return (options, callback) => {
+    const ca = now()?.ca ?? null;
+    connect(options, (...result) => {
+      callback(...result);
+      if (result[1] instanceof TLSSocket) register(result[1], ca);
+    });
+  };
 }
