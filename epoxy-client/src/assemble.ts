@@ -16,21 +16,26 @@ import { checkOptions, maxAttemptsOf, type Names } from "./options.ts";
 import { createRequestKeys } from "./request-keys.ts";
 import { createReservations } from "./reservations.ts";
 import { createThrottle } from "./throttle.ts";
+import { createToken } from "./token.ts";
 import { call, type Transport } from "./transport.ts";
 import { createPutWithTtl } from "./ttl.ts";
 import { createUpdate } from "./update.ts";
 import { type EventOf, type WatchOptions, watch, watchNames } from "./watch.ts";
 
-export type ClientOptions = {
+/** A credential, or a function that returns the current one, so that it can be rotated while the client runs. */
+export type Credential = string | (() => string);
+
+export type ClientOptions<Given extends Credential = string> = {
   /** The base URLs of the datacenters, the preferred one first. While that one fails, the client fails over to the nearest healthy one. */
   readonly endpoints: readonly string[];
-  readonly token?: string | null | undefined;
-  /** The CA certificates (PEM) to trust instead of Node's defaults. Browsers use their own. */
-  readonly ca?: string | undefined;
+  /** The bearer token. A function is called for each request. */
+  readonly token?: Given | null | undefined;
+  /** The CA certificates (PEM) to trust instead of Node's defaults. A function is called for each connection. Browsers use their own. */
+  readonly ca?: Given | undefined;
   /** The client certificate (PEM), for an API that requires one, followed by its intermediate CAs. Browsers use their own. */
-  readonly cert?: string | undefined;
+  readonly cert?: Given | undefined;
   /** The private key (PEM) of `cert`. */
-  readonly key?: string | undefined;
+  readonly key?: Given | undefined;
   /** The passphrase of `key`, if it is encrypted. */
   readonly passphrase?: string | undefined;
   /** The timeout of a call, including all its retries. Default: 10,000. */
@@ -54,13 +59,13 @@ const clientNames: Names<ClientOptions> = {
 const createExample = 'createClient({ endpoints: ["http://127.0.0.1:7110"] })';
 
 /** @throws TypeError */
-export function checkClientOptions(options: ClientOptions): void {
+export function checkClientOptions(options: ClientOptions<Credential>): void {
   checkOptions("createClient", options, clientNames, createExample);
   if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
     throw new TypeError(`createClient needs a list with at least one endpoint: ${createExample}`);
 }
 
-export function assembleClient(options: ClientOptions, ports: Ports) {
+export function assembleClient(options: ClientOptions<Credential>, ports: Ports) {
   const { agent, runtime } = ports;
   // No user or password is ever sent, and errors name the endpoint.
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
@@ -69,8 +74,8 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
   const transport: Transport = {
     endpoints: createEndpoints(endpoints, ports, cluster),
     throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
-    // A token that was read from a file ends with a line end, and is a Buffer if no encoding was given.
-    token: options.token == null ? null : String(options.token).trim(),
+    token: createToken(options.token),
+    sentTokens: new Map(),
     timeoutMs: options.timeoutMs ?? 10_000,
     maxAttempts: maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY,
     ...ports,
@@ -137,7 +142,13 @@ export function assembleClient(options: ClientOptions, ports: Ports) {
 function releasingTransport(transport: Transport, ports: Ports): Transport {
   const urls = [...transport.multiplexers.keys()];
   const multiplexers = new Map(urls.map((url) => [url, createMultiplexer(ports, url)]));
-  return { ...transport, multiplexers, maxAttempts: urls.length, timeoutMs: Math.min(transport.timeoutMs, closeGraceMs) };
+  return {
+    ...transport,
+    multiplexers,
+    sentTokens: new Map(),
+    maxAttempts: urls.length,
+    timeoutMs: Math.min(transport.timeoutMs, closeGraceMs),
+  };
 }
 
 async function closeMultiplexers({ multiplexers }: Transport): Promise<void> {

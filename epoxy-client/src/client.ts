@@ -1,10 +1,10 @@
 /** A small typed client for the HTTP API of an Epoxy cluster. */
-import { assembleClient, type ClientOptions, checkClientOptions } from "./assemble.ts";
+import { assembleClient, type ClientOptions, type Credential, checkClientOptions } from "./assemble.ts";
 import { systemRuntime } from "./runtime.ts";
 import { createAgent } from "./undici-agent.ts";
 
 export type { ElectOptions } from "./acquire.ts";
-export type { ClientOptions } from "./assemble.ts";
+export type { ClientOptions, Credential } from "./assemble.ts";
 export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./bytes.ts";
 export type { Cache, CacheOptions } from "./cache.ts";
 export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./commands.ts";
@@ -25,7 +25,10 @@ export type { WatchOptions } from "./watch.ts";
 
 export type Client = ReturnType<typeof createClient>;
 
-export function createClient(options: ClientOptions) {
+export function createClient(options: ClientOptions<Credential>): ReturnType<typeof assembleClient>;
+// `Parameters<typeof createClient>` takes the last overload, and programs read strings from that type.
+export function createClient(options: ClientOptions): ReturnType<typeof assembleClient>;
+export function createClient(options: ClientOptions<Credential>) {
   checkClientOptions(options);
   return assembleClient(options, { agent: createAgent(options), runtime: systemRuntime });
 }

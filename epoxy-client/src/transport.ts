@@ -9,12 +9,15 @@ import { NoResponse } from "./pending.ts";
 import type { RequestKeys } from "./request-keys.ts";
 import { type AttemptTarget, createRetryOrder } from "./retry-order.ts";
 import type { Throttle } from "./throttle.ts";
+import type { Token } from "./token.ts";
 
 export type Transport = Ports & {
   readonly endpoints: Endpoints;
   /** By endpoint. */
   readonly throttles: ReadonlyMap<string, Throttle>;
-  readonly token: string | null;
+  readonly token: Token;
+  /** By endpoint: the token of the latest request. */
+  readonly sentTokens: Map<string, string | null>;
   readonly timeoutMs: number;
   /** Infinity if only the timeout limits a call. */
   readonly maxAttempts: number;
@@ -117,7 +120,7 @@ export function remember(unsettled: Transport["unsettled"], key: string, outcome
 
 /** The health of the endpoint after an error: whether the next request should go elsewhere. */
 function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effect }: Call<T>, target: AttemptTarget): Health {
-  if (code === "aborted") return "ready";
+  if (code === "aborted" || code === "unauthenticated") return "ready";
   // The request itself is not valid, and not the address. It could not be sent to another endpoint either.
   if (code === "badRequest" && /^https?:/i.test(endpoint) && URL.canParse(endpoint)) return "ready";
   if (status === null || isNotEpoxy(code) || isOfProxy(status, code) || code === otherClusterCode) return "unreachable";
@@ -179,24 +182,45 @@ async function sendWithFallback<T>(transport: Transport, what: Call<T>, older: (
   return second;
 }
 
-async function send<T>(transport: Transport, what: Call<T>, { url, timeoutMs, key }: Attempt): Promise<Outcome<T>> {
-  const { cluster, multiplexers, requestKeys, token } = transport;
+/** Sends the request once more if its token was rotated while it was in flight. A server refuses a token before it does anything. */
+async function send<T>(transport: Transport, what: Call<T>, target: Attempt): Promise<Outcome<T>> {
+  const startMs = transport.runtime.nowMs();
+  try {
+    const token = transport.token(target.url);
+    const outcome = await sendWithToken(transport, what, target, token);
+    const current = "result" in outcome || outcome.status !== 401 ? token : transport.token(target.url);
+    if (current === token) return outcome;
+    const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (transport.runtime.nowMs() - startMs)));
+    return await sendWithToken(transport, what, { ...target, timeoutMs }, current);
+  } catch (error) {
+    if (error instanceof NoResponse) return noResponseError(error, target.url, what);
+    if (error instanceof NothingHappened && error.code === "unauthenticated") return error;
+    throw error;
+  }
+}
+
+/** @throws NoResponse */
+async function sendWithToken<T>(
+  transport: Transport,
+  what: Call<T>,
+  { url, timeoutMs, key }: Attempt,
+  token: string | null,
+): Promise<Outcome<T>> {
+  const { cluster, multiplexers, requestKeys, sentTokens } = transport;
   const common = token === null ? cluster.headers() : { authorization: `Bearer ${token}`, ...cluster.headers() };
   const headers: Record<string, string> = { "epoxy-timeout-ms": String(Math.min(60_000, timeoutMs)) };
   if (key !== null) headers["idempotency-key"] = key;
   Object.assign(headers, what.headers);
-  const { method, path, body, signal, canMultiplex = false } = what;
-  try {
-    const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, canMultiplex };
-    const received = await (multiplexers.get(url) as Multiplexer).send(request);
-    const response = { endpoint: url, status: received.status, headers: received.headers, bytes: received.bytes, json: received.json };
-    cluster.served(response);
-    requestKeys.syncTime(response.headers);
-    return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);
-  } catch (error) {
-    if (error instanceof NoResponse) return noResponseError(error, url, what);
-    throw error;
-  }
+  const { method, path, body, signal } = what;
+  // Multiplexed requests share one token. The first request with another one is sent alone, which also flushes the pending group.
+  const canMultiplex = what.canMultiplex === true && sentTokens.get(url) === token;
+  sentTokens.set(url, token);
+  const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, canMultiplex };
+  const received = await (multiplexers.get(url) as Multiplexer).send(request);
+  const response = { endpoint: url, status: received.status, headers: received.headers, bytes: received.bytes, json: received.json };
+  cluster.served(response);
+  requestKeys.syncTime(response.headers);
+  return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);
 }
 
 function unsent(code: string, message: string, cause?: unknown): NothingHappened {

@@ -1,6 +1,6 @@
 /** Sends requests from Node. Only this file uses undici, whose dispatcher needs a fifth of the CPU time of the global `fetch`. */
 import { createSecureContext, type SecureContext } from "node:tls";
-import { type Dispatcher, Agent as Undici } from "undici";
+import { buildConnector, type Dispatcher, Agent as Undici } from "undici";
 import { type Agent, httpUrl, type Received } from "./http.ts";
 import type { NoResponseReason } from "./pending.ts";
 
@@ -16,7 +16,10 @@ const whyByCode: Readonly<Record<string, NoResponseReason>> = {
  */
 const connect = { timeout: 3_000, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 };
 
-type TlsOptions = { readonly [Name in "ca" | "cert" | "key" | "passphrase"]?: string | undefined };
+type TlsOptions<Pem = string> = { readonly [Name in "ca" | "cert" | "key"]?: Pem | undefined } & {
+  readonly passphrase?: string | undefined;
+};
+type GivenTls = TlsOptions<string | (() => string)>;
 
 /** @throws TypeError if the client certificate cannot be used. Each connection would otherwise fail, and be retried as a network error */
 function tlsOf({ ca, cert, key, passphrase }: TlsOptions): { readonly ca?: string; readonly secureContext?: SecureContext } {
@@ -30,8 +33,29 @@ function tlsOf({ ca, cert, key, passphrase }: TlsOptions): { readonly ca?: strin
   }
 }
 
-export function createAgent(tls: TlsOptions = {}): Agent {
-  const undici = new Undici({ connect: { ...connect, ...tlsOf(tls) }, pipelining: 1, keepAliveTimeout: 4_000 });
+/** Each connection uses what the functions among the options return at that moment. @throws TypeError as `tlsOf` */
+function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.connector {
+  let latest: { readonly text: string; readonly connector: buildConnector.connector } | undefined;
+  const current = () => {
+    const pems = [ca, cert, key].map((given) => (typeof given === "function" ? given() : given));
+    const text = pems.join("\0");
+    // A new connector also drops the cached TLS sessions, which would resume with the previous certificate.
+    if (latest?.text !== text)
+      latest = { text, connector: buildConnector({ ...connect, ...tlsOf({ ca: pems[0], cert: pems[1], key: pems[2], passphrase }) }) };
+    return latest.connector;
+  };
+  current();
+  return (options, callback) => {
+    try {
+      current()(options, callback);
+    } catch (error) {
+      queueMicrotask(() => callback(error as Error, null));
+    }
+  };
+}
+
+export function createAgent(tls: GivenTls = {}): Agent {
+  const undici = new Undici({ connect: connectorOf(tls), pipelining: 1, keepAliveTimeout: 4_000 });
   return {
     dispatch({ url, method, headers, body }, progress) {
       let connection: Dispatcher.DispatchController | null = null;

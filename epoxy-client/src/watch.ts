@@ -143,11 +143,13 @@ async function* open(
   transport: Transport,
   url: string,
   { options, after, waitMs, signal }: Opening,
+  isRetry = false,
 ): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { prefix, key } = options;
   const flagOf = (name: "previous" | "progress") => (options[name] === true ? "true" : undefined);
   const headers: Record<string, string> = { accept: "text/event-stream", ...transport.cluster.headers() };
-  if (transport.token !== null) headers["authorization"] = `Bearer ${transport.token}`;
+  const token = transport.token(url);
+  if (token !== null) headers["authorization"] = `Bearer ${token}`;
   const leaving = new AbortController();
   const cancel = onAbort(signal, () => leaving.abort());
   const sinceRequestMs = transport.runtime.stopwatch();
@@ -159,6 +161,9 @@ async function* open(
     const isStream = head.headers["content-type"]?.startsWith("text/event-stream") === true;
     if (head.status !== 200 || !isStream) {
       const response = { ...head, endpoint: url, bytes: await body.bytes() };
+      // The token was rotated while the request was in flight.
+      if (head.status === 401 && !isRetry && transport.token(url) !== token)
+        return yield* open(transport, url, { options, after, waitMs, signal }, true);
       throw head.status === 200
         ? new NothingHappened(notEpoxyFailure(response))
         : refusal(response, { effect: "read", newer: newerOf(options) });

@@ -82,3 +82,11 @@ export const responseTypes: Same<
     epoxy.UpdateResponse<null>,
   ]
 > = true;
+
+/** Credentials may be functions, and code that reads them from the options as strings still compiles. */
+export function credentials(create: typeof epoxy.createClient, options: epoxy.ClientOptions, given: Parameters<typeof create>[0]) {
+  create({ ...options, token: () => "token", ca: "pem", cert: () => "pem", key: () => "pem" });
+  // @ts-expect-error The function is synchronous.
+  create({ ...options, token: async () => "token" });
+  return [options.token?.trim(), given.token?.trim(), options.ca?.trim()];
+}
