@@ -1,12 +1,13 @@
 /** The token and the certificates of a command that talks to a cluster, from its flags and the environment. */
-import { readFileSync } from "node:fs";
-import { decodeText } from "../input/decode.ts";
+import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
 import { whyUnreadable } from "../input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
-import { createSecretVariables, linesOf } from "../server/settings/secret-variables.ts";
+import { readSettingsFile } from "../server/settings/read-file.ts";
+import { secretLinesOf } from "../server/settings/secret-lines.ts";
+import { createSecretVariables } from "../server/settings/secret-variables.ts";
 import { variable } from "../server/settings/sources.ts";
 import { UsageError } from "./exit.ts";
-import { io } from "./io.ts";
+import { io, withIo } from "./io.ts";
 
 export type CredentialOptions = {
   readonly tokenFile?: string;
@@ -17,13 +18,42 @@ export type CredentialOptions = {
 /** PEM. The key is decrypted. */
 export type ClientTls = { readonly ca?: string; readonly cert?: string; readonly key?: string };
 
+/**
+ * The same credentials as functions that read their files again, so that a long-running command survives a rotation.
+ *
+ * @throws UsageError
+ */
+export function followCredentials(options: CredentialOptions): Pick<ClientOptions<Credential>, "token" | keyof ClientTls> {
+  const token = follow(() => tokenOf(options));
+  const tls = follow(() => tlsOf(options));
+  const names = Object.keys(tls()) as (keyof ClientTls)[];
+  return {
+    token: token() === null ? null : () => token() ?? "",
+    ...Object.fromEntries(names.map((name) => [name, () => tls()[name] ?? ""])),
+  };
+}
+
+/** Only the first read may fail. Later the last valid content stays, because a file may be missing or empty while it is replaced. */
+function follow<T>(read: () => T): () => T {
+  const own = io();
+  let last = read();
+  return () => {
+    try {
+      last = withIo(own, read) || last;
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+    }
+    return last;
+  };
+}
+
 /** A file may be a server's, with several tokens. The first one is sent. @throws UsageError */
 export function tokenOf({ tokenFile }: CredentialOptions): string | null {
   const { env } = io();
   if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null) return env["EPOXY_TOKEN"]?.trim() ?? null;
   if (tokenFile === undefined) return secretOf("EPOXY_TOKEN", "all")?.trim() ?? null;
   try {
-    return linesOf(decodeText(readFileSync(tokenFile)))[0]?.trim() ?? "";
+    return secretLinesOf(readSettingsFile(tokenFile))[0]?.trim() ?? "";
   } catch (error) {
     throw new UsageError(`the token file ${tokenFile} cannot be read: ${whyUnreadable(error)}`);
   }
@@ -32,7 +62,7 @@ export function tokenOf({ tokenFile }: CredentialOptions): string | null {
 /** The secret in the variable `name`, or in the file that `name` with `_FILE` points to. @throws UsageError */
 export function secretOf(name: string, lines: "one" | "all" = "one"): string | null {
   const problems: string[] = [];
-  const [given] = [createSecretVariables(io().env, readFileSync, problems)[lines](name)].flat();
+  const [given] = [createSecretVariables(io().env, readSettingsFile, problems)[lines](name)].flat();
   if (problems.length > 0) throw new UsageError(problems.join("; "));
   return given?.value ?? null;
 }
@@ -62,7 +92,7 @@ function fileOf(kind: "ca" | "cert" | "key", flag: string | undefined): NamedFil
 /** @throws UsageError */
 export function readPem<T>({ name, path }: NamedFile, content: "certificates" | "key", parse: (text: string) => T) {
   try {
-    const text = pemText(readFileSync(path), content);
+    const text = pemText(readSettingsFile(path), content);
     return { text, parsed: parse(text) };
   } catch (error) {
     throw new UsageError(`${name}: ${"syscall" in (error as Error) ? whyUnreadable(error) : (error as Error).message}`);

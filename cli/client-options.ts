@@ -15,8 +15,8 @@ export function withClientOptions(command: Command): Command {
     command.addOption(option);
     return option;
   };
-  add("--api <url>", "a datacenter's client API, may be repeated (or EPOXY_API, separated by commas)").argParser(collect);
-  add("--endpoints <urls>", "as in etcdctl: the same as --api, separated by commas").argParser(collect).hideHelp();
+  add("--api <urls>", "the client APIs of datacenters, separated by commas or repeated (or EPOXY_API)").argParser(collect);
+  add("--endpoints <urls>", "as in etcdctl: the same as --api").argParser(collect).hideHelp();
   add("--token-file <file>", "file with the API token (or EPOXY_TOKEN_FILE, or EPOXY_TOKEN)");
   add("--ca-file <file>", "trust the CAs in this PEM file (or EPOXY_CA_FILE)");
   add("--cert-file <file>", "present this client certificate (or EPOXY_CERT_FILE)");

@@ -2,11 +2,11 @@
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import { type Bytes, type Client, type ClientOptions, createClient, textOf } from "../epoxy-client/src/client.ts";
+import { type Bytes, type Client, type ClientOptions, type Credential, createClient, textOf } from "../epoxy-client/src/client.ts";
 import { unknownVariables } from "../input/unknown-variables.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
-import { type ClientTls, type CredentialOptions, tlsOf, tokenOf } from "./client-credentials.ts";
+import { type ClientTls, type CredentialOptions, followCredentials, tlsOf, tokenOf } from "./client-credentials.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
 import { io } from "./io.ts";
 import { note } from "./output.ts";
@@ -51,9 +51,9 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     const shared = globalOptions(command);
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
     for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
-    const common = clientOptions(shared);
+    const common = { ...endpointOptions(shared), ...followCredentials(shared) };
     const clients: Client[] = [];
-    const make = (options: ClientOptions): Client => {
+    const make = (options: ClientOptions<Credential>): Client => {
       const made = (io().createClient ?? createClient)(options);
       clients.push(made);
       return made;
@@ -117,7 +117,17 @@ function endpointsOf(command: Command): readonly string[] {
   const { api = [], endpoints = [], apiUrl } = command.opts<{ api?: string[]; endpoints?: string[]; apiUrl?: string }>();
   // In `members add` and `members replace`, `--api` without `--api-url` is the address of the new datacenter.
   const isNewMember = apiUrl === undefined && command.options.some(({ long }) => long === "--api-url");
-  return [...(isNewMember ? [] : api), ...endpoints.flatMap((list) => list.split(","))];
+  return [...(isNewMember ? [] : api), ...endpoints].flatMap((list) => {
+    const urls = splitAddresses(list);
+    // An empty flag, as from an unset shell variable, must be refused and not select the default address.
+    return urls.length === 0 ? [""] : urls;
+  });
+}
+
+function splitAddresses(list: string): string[] {
+  // A comma in the password of a single URL separates nothing.
+  const isOneUrl = /^https?:\/\//i.test(list) && list.split("://").length === 2 && URL.canParse(list);
+  return (isOneUrl ? withoutUser(list) : list).split(/[\s,]+/).filter((url) => url !== "");
 }
 
 export function clientOptions(
@@ -129,11 +139,7 @@ export function clientOptions(
 /** The options that need no credentials. */
 export function endpointOptions(options: GlobalOptions): { endpoints: readonly string[]; timeoutMs: number } {
   const env = io().env as Environment;
-  const given =
-    options.api ??
-    unwrapped(env.EPOXY_API ?? "")
-      .split(/[\s,]+/)
-      .filter((url) => url !== "");
+  const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
   const endpoints = (given.length === 0 ? [defaultApi] : given).map((url) => withoutUser(checkUrl(url)));
   const timeoutMs = options.timeout === undefined ? 10_000 : secondsOf("--timeout", options.timeout, 0.001, 60) * 1_000;
   return { endpoints, timeoutMs };

@@ -1,5 +1,5 @@
 /** The store of a command that has no config file: `doctor` and `restore`. */
-import { readFileSync } from "node:fs";
+import { readSettingsFile } from "../server/settings/read-file.ts";
 import { createSecretVariables } from "../server/settings/secret-variables.ts";
 import { readStore, type StoreSettings } from "../server/settings/store.ts";
 import { UsageError } from "./exit.ts";
@@ -20,7 +20,7 @@ export function storeOption({ store, redis, failover }: StoreOptions): {
   const flags = { store: store || undefined, redis: redis || undefined, failover: failover || undefined };
   const problems: string[] = [];
   const warnings: string[] = [];
-  const secrets = createSecretVariables(io().env, readFileSync, problems);
+  const secrets = createSecretVariables(io().env, readSettingsFile, problems);
   const found = readStore({ flags, environment: io().env, file: {}, secrets }, { problems, warnings });
   if (found === null && problems.length > 0) throw new UsageError(problems.join("; "));
   for (const warning of warnings) note(`epoxy: ${warning}`);

@@ -1,7 +1,7 @@
 import { nearestName } from "./nearest-name.ts";
 
 const PREFIX = "EPOXY_";
-/** Every variable that a part of Epoxy reads. docs/configuration.md explains each. */
+/** Every variable that a part of Epoxy reads, or sets for a command that it runs. docs/configuration.md explains each. */
 const KNOWN = [
   ...[
     "ALLOWED_HOSTS",
@@ -14,6 +14,8 @@ const KNOWN = [
     "CONFIG",
     "DEBUG",
     "INSECURE",
+    "LOCK_LEASE",
+    "LOCK_SLOT",
     "LOCK_TOKEN",
     "LOG_LEVEL",
     "METRICS_LISTEN",

@@ -34,7 +34,7 @@ export function registerBenchCommands(program: Command): void {
       .option("--seconds <n>", "length of each run", "8")
       .option("--warm-up <seconds>", "time before each run that does not count", "3")
       .option("--value-bytes <n>", "size of each value", "64")
-      .option("--api <url>", "a datacenter of a running cluster, may be repeated (default: a new cluster)", collect)
+      .option("--api <urls>", "datacenters of a running cluster, separated by commas or repeated (default: a new cluster)", collect)
       .option("--datacenters <n>", "size of the new cluster", "3")
       .option("--store <store>", "database of the new cluster: redis or postgres (default redis)")
       .option("--port <n>", "first port of the new cluster", "17100")

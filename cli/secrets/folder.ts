@@ -2,11 +2,10 @@
 import { createPublicKey, randomBytes, type X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { decodeText } from "../../input/decode.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { validityProblems } from "../../server/access/certificates.ts";
 import { certificatesIn, privateKeyIn } from "../../server/access/pem.ts";
-import { linesOf } from "../../server/settings/secret-variables.ts";
+import { secretLinesOf } from "../../server/settings/secret-lines.ts";
 import { readPem, secretOf } from "../client-credentials.ts";
 import { CommandError } from "../exit.ts";
 import { type Ca, createCa, type Issuer } from "./x509.ts";
@@ -102,7 +101,7 @@ export function readShared(folder: string): Files {
 function readSecretFile(path: string): string {
   let lines: string[];
   try {
-    lines = linesOf(decodeText(readFileSync(path)));
+    lines = secretLinesOf(readFileSync(path));
   } catch (error) {
     throw new CommandError(`${path} cannot be read: ${whyUnreadable(error)}`);
   }

@@ -2,14 +2,17 @@
 import { EpoxyError } from "../../protocol/errors.ts";
 import { systemClock } from "../../server/clock.ts";
 import { ListenError } from "../../server/http/listen.ts";
+import { keep } from "../../server/settings/read-file.ts";
 import type { Flags } from "../../server/settings/sources.ts";
 import type { Lifecycle } from "../../server/stop-on-signals.ts";
 import { exit, UsageError } from "../exit.ts";
-import type { FromChild, Role, ToChild } from "./messages.ts";
+import type { FromChild, PassedFiles, Role, ToChild } from "./messages.ts";
 
 export async function runChild(role: Role, flags: Flags): Promise<void> {
   if (process.send === undefined) throw new UsageError(`--child is internal to epoxy start: run \`epoxy ${role}\` instead`);
   const lifecycle = followSupervisor();
+  const { files } = await new Promise<PassedFiles>((resolve) => process.once("message", resolve));
+  for (const [path, content] of Object.entries(files)) keep(path, Buffer.from(content, "base64"));
   try {
     const { settingsOf } = await import("../commands/config.ts");
     const load = () => settingsOf(flags, role);
@@ -30,7 +33,8 @@ function followSupervisor(): () => Lifecycle {
     if (!isAssembled) process.exit(exit.done);
     stopping.abort();
   };
-  process.on("message", (message: ToChild) => {
+  process.on("message", (message: ToChild | PassedFiles) => {
+    if (typeof message !== "string") return;
     if (message === "reload") return void process.emit("SIGHUP", "SIGHUP");
     if (message === "stop") skipsDelay.abort();
     stop();

@@ -13,6 +13,9 @@ export type Role = (typeof ROLES)[number];
  */
 export type ToChild = "reload" | "drain" | "stop";
 
+/** The first message to a child: the content, in base64 and by path, of the files that only the supervisor can read, such as pipes. */
+export type PassedFiles = { readonly files: Readonly<Record<string, string>> };
+
 export type FromChild =
   | { readonly kind: "started" }
   /** `isPermanent`: a restart would fail in the same way until an operator intervenes. */

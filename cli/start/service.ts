@@ -1,18 +1,23 @@
 /** Connects the supervisor of `epoxy start` to real processes and to the log. */
 import { systemClock } from "../../server/clock.ts";
+import { isKept, readSettingsFile } from "../../server/settings/read-file.ts";
 import { ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
 import type { Flags } from "../../server/settings/sources.ts";
 import { createLogger, standardError } from "../../server/telemetry/log.ts";
 import { exit, UsageError } from "../exit.ts";
-import type { Role } from "./messages.ts";
+import type { PassedFiles, Role } from "./messages.ts";
 import { spawnChild } from "./spawn-child.ts";
 import { supervise } from "./supervisor.ts";
+
+/** These paths name a file descriptor of this process. In a child, the same number is another file or none. */
+const DESCRIPTOR = /^\/(dev\/stdin$|dev\/fd\/|proc\/self\/fd\/)/;
 
 export type Service = { onSignal(signal: NodeJS.Signals): void; readonly exitCode: Promise<number> };
 
 /** @throws UsageError with every wrong setting, before any process is started */
 export function startService(flags: Flags): Service {
-  const { name, logLevel, shutdownDelayMs } = checkSettings(flags);
+  const { settings, passed } = checkSettings(flags);
+  const { name, logLevel, shutdownDelayMs } = settings;
   const output = standardError();
   const log = createLogger({ level: logLevel, fields: { role: "supervisor", name } }, output);
   // Node.js and native libraries write plain text, such as the stack of a crash.
@@ -20,7 +25,7 @@ export function startService(flags: Flags): Service {
     if (line.startsWith('{"level":') && line.endsWith("}")) output.write(`${line}\n`);
     else if (line.trim() !== "") log.error({ child, output: line }, `output of the ${child}`);
   };
-  const spawn: Parameters<typeof supervise>[0]["spawn"] = (role, events) => spawnChild(role, flags, events, relay(role));
+  const spawn: Parameters<typeof supervise>[0]["spawn"] = (role, events) => spawnChild(role, flags, passed, events, relay(role));
   const supervisor = supervise({ spawn, clock: systemClock, log, shutdownDelayMs });
   return {
     onSignal(signal) {
@@ -39,9 +44,15 @@ export function startService(flags: Flags): Service {
 }
 
 /** The checks of a server include those of a worker. */
-function checkSettings(flags: Flags): Settings {
+function checkSettings(flags: Flags): { readonly settings: Settings; readonly passed: PassedFiles } {
+  const files: Record<string, string> = {};
+  const readFile = (path: string) => {
+    const bytes = readSettingsFile(path);
+    if (isKept(path) || DESCRIPTOR.test(path)) files[path] = Buffer.from(bytes).toString("base64");
+    return bytes;
+  };
   try {
-    return loadSettings({ flags, environment: process.env });
+    return { settings: loadSettings({ flags, environment: process.env, readFile }), passed: { files } };
   } catch (error) {
     throw error instanceof ConfigError ? new UsageError(error.message) : error;
   }

@@ -3,11 +3,11 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Flags } from "../../server/settings/sources.ts";
 import { launcher } from "../package-root.ts";
-import type { FromChild, Role } from "./messages.ts";
+import type { FromChild, PassedFiles, Role, ToChild } from "./messages.ts";
 import type { Child, ChildEvents } from "./supervisor.ts";
 
 /** @param onLine gets whole lines. If the children wrote to one pipe themselves, long lines could interleave. */
-export function spawnChild(role: Role, flags: Flags, events: ChildEvents, onLine: (line: string) => void): Child {
+export function spawnChild(role: Role, flags: Flags, passed: PassedFiles, events: ChildEvents, onLine: (line: string) => void): Child {
   const child = spawn(process.execPath, [...process.execArgv, launcher, "start", "--child", role, ...argumentsOf(flags)], {
     stdio: ["ignore", "pipe", "pipe", "ipc"],
     // In its own process group, so that Ctrl-C reaches only the supervisor, which stops the children in order.
@@ -21,12 +21,10 @@ export function spawnChild(role: Role, flags: Flags, events: ChildEvents, onLine
   });
   // Unlike `exit`, `close` follows the child's last message and output, and also follows a failed spawn.
   child.once("close", (code, signal) => events.onExit(spawnError ?? signal ?? `exit code ${code}`));
-  return {
-    pid: child.pid,
-    // A send fails only if the child is exiting, which `close` reports.
-    send: (message) => void (child.connected && child.send(message, () => undefined)),
-    kill: () => void child.kill("SIGKILL"),
-  };
+  // A send fails only if the child is exiting, which `close` reports.
+  const send = (message: ToChild | PassedFiles) => void (child.connected && child.send(message, () => undefined));
+  send(passed);
+  return { pid: child.pid, send, kill: () => void child.kill("SIGKILL") };
 }
 
 function argumentsOf(flags: Flags): string[] {

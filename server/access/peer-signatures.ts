@@ -141,7 +141,7 @@ function checkSignature(
   if (fitting === undefined)
     throw new EpoxyError(
       "unauthenticated",
-      "epoxy-signature does not fit: the peers' secrets differ, or the message was changed on its way",
+      "epoxy-signature does not fit: the peers' secrets differ, an older build signs with a comment in the first line of its secret file, or the message was changed on its way",
     );
   return fitting;
 }

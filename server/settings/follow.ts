@@ -3,6 +3,7 @@ import type { Logger } from "../../proposals/ports.ts";
 import { live } from "../access/live.ts";
 import { awaitingRestart, isSame, RELOADABLE, type Reloadable, refuseBrokenTls, refuseOpening, reloaded } from "./changes.ts";
 import { pollFiles } from "./poll-files.ts";
+import { isKept } from "./read-file.ts";
 import type { Settings } from "./settings.ts";
 import { tlsFaults } from "./tls.ts";
 
@@ -90,7 +91,13 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
     const onHangup = () => void enqueue("signal");
     process.on("SIGHUP", onHangup);
     signal?.addEventListener("abort", () => process.off("SIGHUP", onHangup));
-    pollFiles({ files: () => accepted.files, hasFailed: () => refusal !== null, reload: enqueue, pollMs, signal });
+    pollFiles({
+      files: () => accepted.files.filter((file) => !isKept(file)),
+      hasFailed: () => refusal !== null,
+      reload: enqueue,
+      pollMs,
+      signal,
+    });
   }
   let checked: { readonly of: Reloadable; readonly atMs: number; readonly faults: Promise<string[]> } | undefined;
   /** Why the files on disk were refused, and why the certificates in use fail the handshake test now. */

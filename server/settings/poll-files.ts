@@ -4,7 +4,7 @@ import { type Stats, statSync } from "node:fs";
 const POLLS_PER_RETRY = 5;
 
 type Input = {
-  /** Those that the current settings name. */
+  /** Those that the current settings name, except pipes. */
   readonly files: () => readonly string[];
   /** A failed reload is retried: it may have named a file that is written later, or a certificate that is not valid yet. */
   readonly hasFailed: () => boolean;
@@ -15,8 +15,8 @@ type Input = {
 
 export function pollFiles({ files, hasFailed, reload, pollMs, signal }: Input): void {
   let seen = fingerprintOf(files());
-  // A file may have changed since the process read it, so the first poll reloads. A pipe cannot be read again.
-  let loaded = files().some((file) => statOf(file)?.isFile() === false) ? seen : null;
+  // A file may have changed since the process read it, so the first poll reloads.
+  let loaded: string | null = null;
   let polls = 0;
   const poll = async () => {
     if (signal?.aborted) return;
@@ -27,14 +27,13 @@ export function pollFiles({ files, hasFailed, reload, pollMs, signal }: Input): 
     if (isStable && fingerprint !== loaded) {
       loaded = fingerprint;
       await reload("change");
-    } else if (isStable && hasFailed() && ++polls % POLLS_PER_RETRY === 0 && !files().some((file) => statOf(file)?.isFIFO()))
-      await reload("retry");
+    } else if (isStable && hasFailed() && ++polls % POLLS_PER_RETRY === 0) await reload("retry");
     setTimeout(poll, pollMs).unref();
   };
   setTimeout(poll, pollMs).unref();
 }
 
-/** A fingerprint that changes when a file is modified or disappears. A pipe can be read only once, so it never changes. */
+/** A fingerprint that changes when a file is modified or disappears. */
 function fingerprintOf(files: readonly string[]): string {
   return files
     .map(statOf)

@@ -1,10 +1,11 @@
 /** Reads the peer secrets, the API's tokens, the passphrases of keys and Temporal's API key from the environment and files. */
-import { decodeText } from "../../input/decode.ts";
+import { decodeText, encodingOf } from "../../input/decode.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
 import { Secret } from "../access/secret.ts";
-import { type ApiToken, SCOPES, TOKEN_CHARACTERS_MAX, TOKEN_CHARACTERS_MIN } from "../access/tokens.ts";
+import { type ApiToken, isWellFormedToken, SCOPES, TOKEN_CHARACTERS_MAX, TOKEN_CHARACTERS_MIN } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
+import { commentsOf, withoutComments } from "./secret-lines.ts";
 import type { SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
@@ -52,9 +53,7 @@ function peerSecrets({ environment, file, readFile }: Input, { problems, warning
   if (texts.length === 0 && path !== null) {
     source = "EPOXY_PEER_SECRET_FILE";
     try {
-      texts = secretsIn(readFile(path), () =>
-        warnings.push(`EPOXY_PEER_SECRET_FILE ${path} is not text in UTF-8: the other datacenters need the same bytes`),
-      );
+      texts = secretsIn(readFile(path), (warning) => warnings.push(`EPOXY_PEER_SECRET_FILE ${path} ${warning}`));
       if (texts.length === 0) problems.push(`EPOXY_PEER_SECRET_FILE ${path} is empty`);
     } catch (error) {
       problems.push(`EPOXY_PEER_SECRET_FILE ${path}: ${whyUnreadable(error)}`);
@@ -70,16 +69,26 @@ function peerSecrets({ environment, file, readFile }: Input, { problems, warning
 /**
  * The secrets of a file, one a line. Older builds also took bytes that are not UTF-8. Such bytes are read as those builds read them, or
  * this datacenter could not talk to one with an older build.
+ *
+ * @throws InputError
  */
-function secretsIn(bytes: Uint8Array, onNoText: () => void): string[] {
+function secretsIn(bytes: Uint8Array, warn: (warning: string) => void): string[] {
   const linesOf = (text: string) =>
     text
       .split("\n")
       .map((line) => line.trim())
       .filter((line) => line !== "");
-  const lines = linesOf(Buffer.from(bytes).toString("utf8"));
-  if (lines.length === 0 || lines.length > PEER_SECRETS_MAX || !lines.every(isLong)) return linesOf(decodeText(bytes));
-  if (/[\0\ufffd]/.test(lines.join())) onNoText();
+  const areSecrets = (lines: readonly string[]) => lines.length > 0 && lines.length <= PEER_SECRETS_MAX && lines.every(isLong);
+  const raw = linesOf(Buffer.from(bytes).toString("utf8"));
+  const isUtf16 = encodingOf(bytes) !== "utf-8";
+  const hasComment = commentsOf(isUtf16 ? raw.map((line) => line.replace(/[\0\ufffd]/g, "")) : raw).length > 0;
+  if (hasComment && areSecrets(raw))
+    warn(
+      "has a line that begins with #. It is a comment here, but older builds accept it as a secret, and sign with it if it is the first line, which this build refuses. Move it below the secret in every datacenter, and then delete it. If it is a secret, put it in quotes",
+    );
+  const lines = withoutComments(raw);
+  if (!areSecrets(lines) || (isUtf16 && hasComment)) return withoutComments(linesOf(decodeText(bytes)));
+  if (/[\0\ufffd]/.test(lines.join())) warn("is not text in UTF-8: the other datacenters need the same bytes");
   return lines;
 }
 
@@ -104,8 +113,7 @@ function apiTokens({ environment, file, secrets }: Input, { problems }: Diagnost
   const values = all.map(({ scope, token, prefix = "", source }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
-    if (!/^[\x21-\x7e]+$/.test(text) || text.length < TOKEN_CHARACTERS_MIN)
-      problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces`);
+    if (!isWellFormedToken(text)) problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces`);
     if (text.length > TOKEN_CHARACTERS_MAX) problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
     if (scope === "admin" && prefix !== "")
       problems.push("a token of scope admin is for everything: leave its prefix out, or give it the scope read or write");

@@ -1,16 +1,17 @@
 /** Reads a secret from its variable, or from the file that the same name with `_FILE` points to. */
-import { decodeText } from "../../input/decode.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
+import { isWellFormedToken } from "../access/tokens.ts";
 import type { ReadFile } from "./config-file.ts";
+import { commentsOf, linesOf, withoutComments } from "./secret-lines.ts";
 import { type Environment, variable } from "./sources.ts";
 
 /** `source` is the variable that was set. */
 export type GivenSecret = { readonly value: string; readonly source: string };
 
 export type SecretVariables = {
-  /** The secret, or each line of its file. Empty if neither variable is set, or after a problem. */
+  /** The token, or each token of its file. Empty if neither variable is set, or after a problem. */
   all(name: string): GivenSecret[];
-  /** A secret whose file has a single line. Spaces and quotes in that line are kept, since a password may have them. */
+  /** A secret whose file has a single line besides comments. Spaces and quotes in that line are kept, since a password may have them. */
   one(name: string): GivenSecret | null;
   /** The files that were read, or could not be. */
   readonly files: readonly string[];
@@ -37,7 +38,13 @@ export function createSecretVariables(
       return [];
     };
     try {
-      const lines = linesOf(decodeText(readFile(path)));
+      const all = linesOf(readFile(path));
+      const lines = withoutComments(all);
+      // Earlier releases accepted such a line, so a client may be sending it.
+      if (linesMax > 1 && commentsOf(all).some((line) => isWellFormedToken(line.trim())))
+        warnings.push(
+          `${source} ${path} has a line that begins with # and looks like a token. It is a comment, and is not accepted: put a space after the #, or put the line in quotes if it is a token`,
+        );
       if (lines.length === 0) return refuse(`${source} ${path} is empty: write the secret into it, or unset the variable`);
       if (lines.length > linesMax) return refuse(`${source} ${path} has ${lines.length} lines: it must have only the secret`);
       return lines.map((line) => ({ value: line, source }));
@@ -48,9 +55,4 @@ export function createSecretVariables(
     }
   };
   return { all: (name) => read(name, Number.POSITIVE_INFINITY), one: (name) => read(name, 1)[0] ?? null, files };
-}
-
-/** The lines that are not blank, without their line ends. */
-export function linesOf(text: string): string[] {
-  return text.split(/[\r\n]+/).filter((line) => line.trim() !== "");
 }

@@ -5,7 +5,7 @@ import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
-import { runCli, startStub } from "./api-stub.ts";
+import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
 test("https where http is spoken, and a redirect", async (t) => {
   const stub = await startStub(() => ({ status: 301, headers: { location: "https://kv.example/v1" } }));
@@ -64,4 +64,21 @@ test("doctor looks at the certificates that datacenters show each other", async 
   assert.equal(code, 1);
   assert.match(stdout, /BAD\s+datacenter 1 \(dc-1\) certificate\s+has expired on \d{4}-\d\d-\d\d\n/);
   assert.match(stdout, /certificate: renew it with this name, or change the URL\n/);
+});
+
+test("--api takes the list that EPOXY_API takes, and an empty one is refused", async (t) => {
+  const stub = await startStub(({ url }) => ({
+    status: 200,
+    body: url === "/healthz" ? { status: "ok" } : { version: 1, instance: "1.1" },
+  }));
+  t.after(stub.close);
+  const dead = await freeUrl();
+  for (const list of [`${dead},${stub.url}`, `${dead}, ${stub.url},`, `${dead},${stub.url}`.replaceAll("http://", "")]) {
+    assert.equal((await runCli(["--api", list, "put", "a", "1"])).code, 0, list);
+    const { stdout } = await runCli(["health", "--live", "--api", list]);
+    assert.match(stdout, new RegExp(`^${dead}: no response.*\n${stub.url}: live\n$`));
+    assert.equal((await runCli(["health", "--live"], { env: { EPOXY_API: list } })).stdout, stdout);
+  }
+  assert.equal((await runCli(["--api", stub.url.replace("//", "//user:pass,word@"), "put", "a", "1"])).code, 0);
+  for (const list of ["", ","]) assert.match((await runCli(["--api", list, "get", "a"])).stderr, /is not an http/);
 });

@@ -127,6 +127,41 @@ test("SIGHUP reloads both children, and they do not outlive a killed supervisor"
   await until("the children have exited", () => !children.some(isRunning));
 });
 
+for (const command of ["start", "server"])
+  test(`epoxy ${command} takes its config and secrets from pipes and descriptors, and still reloads other files`, async (t) => {
+    const { startStore, config, folder, write, settings } = await setUp(t);
+    await startStore();
+    write({ "write-token": "the-token-at-startup", "peer-secret": "s".repeat(32) });
+    const script = `exec 7< <(echo the-token-on-descriptor-7) 8<"$FOLDER/peer-secret"
+      EPOXY_ADMIN_TOKEN_FILE=<(echo the-token-from-a-pipe) exec "$0" "$@" --config <(cat "$CONFIG")`;
+    const files = {
+      EPOXY_READ_TOKEN_FILE: "/dev/fd/7",
+      EPOXY_PEER_SECRET_FILE: "/dev/fd/8",
+      EPOXY_WRITE_TOKEN_FILE: join(folder, "write-token"),
+    };
+    const env = { ...process.env, ...files, FOLDER: folder, CONFIG: config };
+    const child = spawn("bash", ["-c", script, process.execPath, launcher, command], { env, stdio: ["ignore", "ignore", "pipe"] });
+    t.after(() => void child.kill("SIGKILL"));
+    let log = "";
+    child.stderr.on("data", (chunk) => (log += chunk));
+    const untilAccepted = async (token: string) => {
+      for (const listen of command === "start" ? [settings.apiListen, settings.metricsListen] : [settings.apiListen]) {
+        const request = () => fetch(`http://${listen}/metrics`, { headers: { authorization: `Bearer ${token}` } }).catch(() => null);
+        await until(`${listen} accepts ${token}`, async () => child.exitCode !== null || (await request())?.status === 200);
+        assert.equal(child.exitCode, null, log);
+      }
+    };
+    await untilAccepted("the-token-at-startup");
+    write({ "write-token": "the-token-after-it" });
+    for (const token of ["the-token-after-it", "the-token-from-a-pipe", "the-token-on-descriptor-7"]) await untilAccepted(token);
+    if (command === "server") return;
+    const pids = () => [...log.matchAll(/"child":"server","childPid":(\d+)/g)].map(([, pid]) => Number(pid));
+    const count = pids().length;
+    process.kill(pids().at(-1) as number, "SIGKILL");
+    await until("the server is restarted", () => pids().length > count);
+    await untilAccepted("the-token-from-a-pipe");
+  });
+
 test("wrong settings are listed, and nothing is started", async (t) => {
   const service = start(t, "--shutdown-delay-ms", "5s", "--api-listen", "nowhere");
   assert.equal(await service.exitCode, 2);

@@ -72,6 +72,51 @@ for (const [how, save] of Object.entries(savings))
     assert.deepEqual([settings.warnings, await tlsFaults(settings), settings.files.length], [[], [], files.length]);
   });
 
+describe("a comment is no secret", () => {
+  const secretsOf = ({ tokens, peerSecrets, storeUrl, temporalApiKey }: ReturnType<typeof load>) => [
+    ...[...tokens.map(({ token }) => token), ...peerSecrets, temporalApiKey].map((secret) => secret?.reveal()),
+    storeUrl,
+  ];
+  const long = "#rotated-on-the-first-of-december-2026";
+  const comments: Record<string, (text: string) => string> = {
+    above: (text) => `${long}\n${text}`,
+    below: (text) => `${text}\n${long}`,
+    "indented, short and repeated": (text) => `  # café\n#\n${text}\n\t${long}`,
+  };
+  const allSavings = { ...savings, "as UTF-16 without a final newline": (text: string) => Buffer.from(`\ufeff${text}`, "utf16le") };
+  for (const [where, comment] of Object.entries(comments))
+    test(where, () => {
+      for (const [how, save] of Object.entries(allSavings)) {
+        const files = Object.entries(everySecret).map(([name, text]) => [name, save(comment(text))]);
+        assert.deepEqual(secretsOf(load(Object.fromEntries(files))), secretsOf(load(everySecret)), how);
+      }
+    });
+
+  test("but a file's only line is, and a file of several comments is refused", () => {
+    for (const name of ["EPOXY_PEER_SECRET_FILE", "EPOXY_ADMIN_TOKEN_FILE", "EPOXY_STORE_PASSWORD_FILE", "TEMPORAL_API_KEY_FILE"]) {
+      const settings = load({ [name]: `\n${long}\n\n` });
+      assert.match(secretsOf(settings).join(), /(#|%23)rotated-on/, name);
+      assert.deepEqual(settings.warnings, []);
+      assert.throws(() => load({ [name]: `${long}\n${long}-too` }), {
+        message: new RegExp(`^${name} /run/${name}: every line begins with #`),
+      });
+    }
+  });
+
+  test("and a token that is commented out is refused, with a warning, unless it is in quotes", async (t) => {
+    const { live, reload, logged } = followVolume(t, { EPOXY_ADMIN_TOKEN_FILE: `# ${long}\n"#${oldToken}"\n${newToken}` });
+    const { app } = fakeApp({ tokens: live.tokens });
+    t.after(() => app.close());
+    const statusOf = async (token: string) =>
+      (await app.inject({ url: "/metrics", headers: { authorization: `Bearer ${token}` } })).statusCode;
+    assert.deepEqual([await statusOf(`#${oldToken}`), await statusOf(newToken), logged()], [200, 200, ""]);
+    assert.deepEqual(await reload({ EPOXY_ADMIN_TOKEN_FILE: `#${oldToken}\n${newToken}` }), []);
+    assert.deepEqual([await statusOf(`#${oldToken}`), await statusOf(oldToken), await statusOf(newToken)], [401, 401, 200]);
+    assert.match(logged(), /EPOXY_ADMIN_TOKEN_FILE .* looks like a token/);
+    assert.doesNotMatch(logged(), /hidden/);
+  });
+});
+
 describe("a wrong secret is refused without being quoted", () => {
   const refuses = (says: RegExp, ...given: Parameters<typeof load>) =>
     assert.throws(
@@ -229,8 +274,8 @@ test("a command sends the first token of EPOXY_TOKEN_FILE or --token-file", asyn
   const stub = await startStub(() => ({ status: 401, body: { error: { code: "unauthenticated", message: "no" } } }));
   t.after(stub.close);
   const files = secretVolume(t, {
-    EPOXY_TOKEN_FILE: `\ufeff${newToken}\r\n${oldToken}\r\n`,
-    flag: `${oldToken}\n${newToken}`,
+    EPOXY_TOKEN_FILE: `\ufeff#rotated-2026-12-01\r\n${newToken}\r\n${oldToken}\r\n`,
+    flag: `# the old one\n${oldToken}\n${newToken}`,
     empty: "",
   }).environment;
   const get = (env: Record<string, string>, ...args: string[]) =>

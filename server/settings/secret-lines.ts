@@ -1,0 +1,29 @@
+/** The format of a file of secrets: one secret per line, with blank lines and comments. */
+import { decodeText } from "../../input/decode.ts";
+import { InputError } from "../../input/input-error.ts";
+
+/** The secrets of a file, without their line ends. @throws InputError */
+export function secretLinesOf(bytes: Uint8Array): string[] {
+  return withoutComments(linesOf(bytes));
+}
+
+/** The lines that are not blank, comments included. @throws InputError */
+export function linesOf(bytes: Uint8Array): string[] {
+  return decodeText(bytes)
+    .split(/[\r\n]+/)
+    .filter((line) => line.trim() !== "");
+}
+
+/** A file's only line is never a comment, since a generated password may begin with `#`. */
+export function commentsOf(lines: readonly string[]): string[] {
+  return lines.length === 1 ? [] : lines.filter((line) => line.trimStart().startsWith("#"));
+}
+
+/** @throws InputError if there are only comments */
+export function withoutComments(lines: readonly string[]): string[] {
+  const comments = new Set(commentsOf(lines));
+  const secrets = lines.filter((line) => !comments.has(line));
+  if (secrets.length === 0 && comments.size > 0)
+    throw new InputError("every line begins with #, so it has only comments: a secret that begins with # must be the only line");
+  return secrets;
+}
