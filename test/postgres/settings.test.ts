@@ -4,9 +4,11 @@ import { existsSync } from "node:fs";
 import { rm, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { StoreInDoubt } from "../../proposals/ports.ts";
 import { increment, progress, putAll } from "../proposals/store-harness.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem, connectTo, sql, sqlValue } from "../support/postgres-admin.ts";
+import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { assertOnly, diagnosedProblems, newReplica, notReady, openStore, retried, stopAfter, until, versionOf } from "./stores.ts";
 
 let server: TestPostgres;
@@ -121,4 +123,46 @@ test("a full disk refuses a batch whole as storageFull, and reads go on", { skip
   await replaceFile(() => writeFile(file, ""));
   assert.equal(await write(), 0);
   assert.equal(await store.checkCapacity(), null);
+});
+
+/** Runs `statement` for each row that a commit writes to `head`, at once or when the transaction commits. */
+async function onCommits(schema: string, when: "IMMEDIATE" | "DEFERRED", statement: string): Promise<void> {
+  await sql(
+    server.url,
+    `CREATE FUNCTION ${schema}.injected() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN ${statement}; RETURN NULL; END $$;
+     CREATE CONSTRAINT TRIGGER injected AFTER UPDATE ON ${schema}.head INITIALLY ${when} FOR EACH ROW EXECUTE FUNCTION ${schema}.injected()`,
+  );
+}
+
+for (const callBytesMax of [undefined, 1])
+  test(`a full disk is recognized in another language, with ${callBytesMax === 1 ? "several calls" : "one call"} for a batch`, async (t) => {
+    const { url, schema } = newReplica(server.url);
+    const proxy = await stopAfter(t, startPostgresProxy(server.port));
+    proxy.translateErrors();
+    const states: boolean[] = [];
+    const store = await openStore(t, proxy.through(url), { callBytesMax, onStateChange: (isReachable) => states.push(isReachable) });
+    await onCommits(schema, "IMMEDIATE", "IF NEW.counter > OLD.counter THEN RAISE disk_full; END IF");
+    const write = () => store.transact((tx) => ["a", "b"].map((key) => increment(key)(tx)));
+    await assert.rejects(write(), { code: "storageFull" });
+    assert.deepEqual(states, [true]);
+
+    // If the connection ends after the error, that may have been a PANIC during the commit. The next session finds the outcome.
+    void proxy.holdRequest(/^Q.{4}\0$/s).then(({ drop }) => drop());
+    await assert.rejects(write(), { code: "notReady" });
+    assert.deepEqual(states, [true, false, true]);
+  });
+
+test("a warning before the commit, as of transaction ID wraparound, fails neither a start nor a write", async (t) => {
+  const { url, schema } = newReplica(server.url);
+  await openStore(t, url);
+  await onCommits(schema, "IMMEDIATE", "RAISE WARNING 'database must be vacuumed'");
+  const store = await openStore(t, url, { connectMs: 0 });
+  assert.equal(await store.transact(increment("n")), 0);
+});
+
+test("a warning during the commit leaves the write in doubt", async (t) => {
+  const { url, schema } = newReplica(server.url);
+  const store = await openStore(t, url, { resendMs: 0 });
+  await onCommits(schema, "DEFERRED", "RAISE WARNING 'the commit is incomplete'");
+  await assert.rejects(store.transact(increment("n")), StoreInDoubt);
 });

@@ -19,6 +19,8 @@ export type PostgresProxy = {
   holdRequest(pattern: RegExp): Promise<HeldRequest>;
   /** Discards the response to the next request that matches, and all later ones on its connection. Resolves when the server has responded. */
   loseResponse(pattern: RegExp): Promise<void>;
+  /** Translates the severity ERROR, as a server with a Czech `lc_messages` does. Few machines have the locale for a real one. */
+  translateErrors(): void;
   stop(): Promise<void>;
 };
 
@@ -53,9 +55,10 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
   let target = firstTarget;
   let isPartitioned = false;
   let isSilent = false;
+  let isTranslating = false;
   const listener = createServer({ noDelay: true }, (client) => {
     if (isPartitioned) return void client.destroy();
-    const connection = relay(client, connect({ host: "127.0.0.1", port: target, noDelay: true }), traps);
+    const connection = relay(client, connect({ host: "127.0.0.1", port: target, noDelay: true }), traps, () => isTranslating);
     connections.add(connection);
     if (isSilent) client.pause();
     connection.server.once("close", () => connections.delete(connection));
@@ -87,6 +90,9 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
     holdRequest: (pattern) => new Promise((resolve) => traps.push({ pattern, spring: (connection) => hold(connection, resolve) })),
     loseResponse: (pattern) =>
       new Promise((onIdle) => traps.push({ pattern, spring: (connection) => Object.assign(connection, { losesResponses: true, onIdle }) })),
+    translateErrors() {
+      isTranslating = true;
+    },
     async stop() {
       for (const { client, server } of connections) for (const socket of [client, server]) socket.destroy();
       await new Promise((resolve) => listener.close(resolve));
@@ -117,7 +123,7 @@ function forward(connection: Connection, message: Buffer): void {
   connection.server.write(message);
 }
 
-function relay(client: Socket, server: Socket, traps: Trap[]): Connection {
+function relay(client: Socket, server: Socket, traps: Trap[], isTranslating: () => boolean): Connection {
   // The startup message is the first request.
   const connection: Connection = { client, server, held: null, losesResponses: false, inFlight: 1, onRequestEnd() {}, onIdle() {} };
   for (const socket of [client, server]) socket.on("error", () => undefined);
@@ -139,6 +145,8 @@ function relay(client: Socket, server: Socket, traps: Trap[]): Connection {
     if (requestEnds.includes(message[0] as number)) connection.onRequestEnd();
   };
   const onResponse = (message: Buffer) => {
+    // The severity is the first field of an ErrorResponse.
+    if (isTranslating() && /^E.{4}SERROR/s.test(message.toString("latin1", 0, 11))) message.write("CHYBA", 6);
     if (!connection.losesResponses) client.write(message);
     if (message[0] === readyForQuery && --connection.inFlight === 0) connection.onIdle();
   };

@@ -1,12 +1,13 @@
 /** One connection to PostgreSQL. It executes queries in the order of the calls, and is never reopened. */
-import { readFile } from "node:fs/promises";
 import { Socket } from "node:net";
-import type { ConnectionOptions } from "node:tls";
 import pg from "pg";
 import { NO_RESPONSE } from "./errors.ts";
-import type { PostgresAddress, PostgresTls } from "./url.ts";
+import { negotiateTls, type Ssl } from "./tls.ts";
+import type { PostgresAddress } from "./url.ts";
 
 const CLOSE_MS = 1_000;
+/** In the context of a message: it was raised while one of the write functions ran, and so before the commit. */
+const IN_WRITE_FUNCTION = /\b(attach|confirm|commit)_\d+\(/;
 
 export type Row = readonly unknown[];
 export type Query = (text: string, values?: readonly unknown[]) => Promise<Row[]>;
@@ -14,8 +15,9 @@ export type Query = (text: string, values?: readonly unknown[]) => Promise<Row[]
 export type Connection = {
   readonly query: Query;
   /**
-   * Like `query`, but fails on a warning. PostgreSQL reports success with a warning if a commit stopped waiting for its synchronous standby,
-   * and so does Citus if a data node did not complete it.
+   * Like `query`, but fails on a warning during the commit. PostgreSQL reports success with a warning if a commit stopped waiting for its
+   * synchronous standby, and so does Citus if a data node did not complete it. An error that has rolled back has the `severity` ERROR,
+   * whatever the server's language.
    */
   readonly write: Query;
   /** Fails all queries in flight. */
@@ -31,11 +33,14 @@ export type ConnectOptions = {
   readonly onFailure?: (cause: unknown) => void;
 };
 
-export async function connect({ server, tls }: PostgresAddress, options: ConnectOptions): Promise<Connection> {
+export function connect(address: PostgresAddress, options: ConnectOptions): Promise<Connection> {
+  return negotiateTls(address, (ssl) => open(address.server, ssl, options));
+}
+
+async function open(server: PostgresAddress["server"], ssl: Ssl, options: ConnectOptions): Promise<Connection> {
   // The socket is ours, so that it can be destroyed. An unresponsive server would not complete a graceful close.
   const socket = new Socket();
-  const ssl = tls === null ? {} : { ssl: await tlsOptions(tls, server.host) };
-  const client = new pg.Client({ ...server, ...ssl, stream: () => socket, keepAlive: true, pipeline: true });
+  const client = new pg.Client({ ...server, ssl, stream: () => socket, keepAlive: true, pipeline: true });
   let failure: unknown = null;
   let isOpen = false;
   let warnings = 0;
@@ -60,9 +65,10 @@ export async function connect({ server, tls }: PostgresAddress, options: Connect
     }
   };
   client.on("error", fail).on("end", () => fail(null));
-  client.on("notice", ({ code, message }) => {
+  client.on("notice", ({ code, message, where = "" }) => {
     // Class 00 is a plain notice. The severity is not checked, because the server translates it.
-    if (!code?.startsWith("00")) [warnings, lastWarning] = [warnings + 1, message ?? ""];
+    if (code?.startsWith("00") || IN_WRITE_FUNCTION.test(where)) return;
+    [warnings, lastWarning] = [warnings + 1, message ?? ""];
   });
   await watched(client.connect(), 0).catch((error: unknown) => {
     fail(error);
@@ -79,7 +85,7 @@ export async function connect({ server, tls }: PostgresAddress, options: Connect
     query,
     async write(text, values) {
       const before = warnings;
-      const rows = await query(text, values);
+      const rows = await query(text, values).catch((error: unknown) => rethrowUntranslated(error, query));
       if (warnings > before) throw Object.assign(new Error(lastWarning), { code: "01000" });
       return rows;
     },
@@ -94,6 +100,19 @@ export async function connect({ server, tls }: PostgresAddress, options: Connect
       setTimeout(() => socket.destroy(), CLOSE_MS).unref();
     },
   };
+}
+
+/**
+ * The driver has only the severity in the language of `lc_messages`. But FATAL and PANIC end the connection, so an error after which it still
+ * responds was an ERROR. An empty query is valid even in a failed transaction.
+ */
+async function rethrowUntranslated(error: unknown, query: Query): Promise<never> {
+  if (error instanceof pg.DatabaseError && !["ERROR", "FATAL", "PANIC"].includes(error.severity ?? ""))
+    error.severity = await query("").then(
+      () => "ERROR",
+      () => error.severity,
+    );
+  throw error;
 }
 
 type Watchdog = { begin(bytes: number): void; end(bytes: number): void; isIdle(): boolean; stop(): void };
@@ -128,20 +147,5 @@ function createWatchdog(
     },
     isIdle: () => queries === 0,
     stop: () => clearInterval(timer),
-  };
-}
-
-/** The files are read for each connection, so a renewed certificate needs no restart. */
-async function tlsOptions({ mode, caFile, certFile, keyFile }: PostgresTls, host = "localhost"): Promise<ConnectionOptions | false> {
-  if (mode === "disable") return false;
-  const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map((file) => (file === null ? undefined : readFile(file))));
-  // `host` is the name that the certificate is checked against. The driver gives none for an IP address.
-  return {
-    host,
-    ca,
-    cert,
-    key,
-    rejectUnauthorized: mode !== "require",
-    ...(mode === "verify-ca" ? { checkServerIdentity: () => undefined } : {}),
   };
 }

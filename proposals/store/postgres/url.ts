@@ -1,16 +1,23 @@
 /** Parses the URL of a PostgreSQL store. This file does not load the driver, so the settings of every process can use it. */
+import { existsSync } from "node:fs";
 import { EpoxyError } from "../../../protocol/errors.ts";
 
 const FAILOVERS = ["synchronous", "storage"] as const;
-/** `prefer` and `allow` are left out, because they fall back to plain text without notice. */
+/** A URL cannot have `prefer` or `allow`, because they fall back to plain text without notice. */
 const SSL_MODES = ["disable", "require", "verify-ca", "verify-full"] as const;
+/** PGSSLMODE can, since it is shared with other programs. */
+const ENVIRONMENT_MODES = [...SSL_MODES, "allow", "prefer"] as const;
+const PATHS = ["sslrootcert", "sslcert", "sslkey", "host"];
 const PARAMETERS = ["schema", "failover", "sslmode", "sslrootcert", "sslcert", "sslkey", "host", "application_name", "options"];
+
+/** In place of a CA file: the CAs of the operating system. */
+export const SYSTEM_CAS = "system";
 
 /** Why a promoted standby has every commit: it was a synchronous standby, or the storage itself is replicated. */
 export type Failover = (typeof FAILOVERS)[number];
 
 export type PostgresTls = {
-  readonly mode: (typeof SSL_MODES)[number];
+  readonly mode: (typeof ENVIRONMENT_MODES)[number];
   /** Paths of PEM files. Without `caFile`, the CAs that Node.js trusts are used. */
   readonly caFile: string | null;
   readonly certFile: string | null;
@@ -20,6 +27,7 @@ export type PostgresTls = {
 export type PostgresAddress = {
   /** The driver takes what the URL leaves out from the standard variables, such as PGPASSWORD. */
   readonly server: Partial<Record<"host" | "user" | "password" | "database" | "application_name" | "options", string>> & { port?: number };
+  /** From the URL, with the PGSSL… variables as defaults. Null: no TLS. */
   readonly tls: PostgresTls | null;
   readonly schema: string;
   readonly failover: Failover | null;
@@ -57,28 +65,51 @@ export function parsePostgresUrl(text: string): PostgresAddress {
   return { server, tls: tlsOf(query), schema, failover: oneOf(query, "failover", FAILOVERS) };
 }
 
-function parametersOf({ searchParams }: URL): ReadonlyMap<string, string> {
+function parametersOf({ search }: URL): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
-  for (const [name, value] of searchParams) {
+  const withSpaces = new URLSearchParams(search);
+  for (const [name, value] of new URLSearchParams(search.replaceAll("+", "%2B"))) {
     if (name === "password" || name === "user") throw refused(`has the parameter ${name}: write it as postgres://USER:PASSWORD@HOST`);
     const shown = /^\w{1,40}$/.test(name) ? ` ${name}` : "";
     if (!PARAMETERS.includes(name)) throw refused(`has the unknown parameter${shown}: remove it, or use one of ${PARAMETERS.join(", ")}`);
     if (found.has(name)) throw refused(`has the parameter ${name} twice: remove one`);
-    found.set(name, value);
+    // A + is itself in libpq, but URL libraries write one for a space. In a path, the file that exists decides.
+    const spaced = withSpaces.get(name) ?? value;
+    const isSpace = spaced !== value && (!PATHS.includes(name) || (!existsSync(value) && existsSync(spaced)));
+    found.set(name, isSpace ? spaced : value);
   }
   return found;
 }
 
 function tlsOf(query: ReadonlyMap<string, string>): PostgresTls | null {
-  const [root = null, certFile = null, keyFile = null] = ["sslrootcert", "sslcert", "sslkey"].map((name) => query.get(name));
-  const mode = oneOf(query, "sslmode", SSL_MODES) ?? ((root ?? certFile ?? keyFile) === null ? null : "verify-full");
-  if (mode === null) return null;
-  const caFile = root === "system" ? null : root;
-  if ((certFile === null) !== (keyFile === null)) throw refused("has only one of sslcert and sslkey: give both");
-  if (caFile === null && (mode === "verify-ca" || (mode === "require" && root !== null)))
+  const [root, cert, key] = ["sslrootcert", "sslcert", "sslkey"].map((name) => query.get(name));
+  const inUrl = oneOf(query, "sslmode", SSL_MODES) ?? ((root ?? cert ?? key) === undefined ? null : "verify-full");
+  const inEnvironment = process.env["PGSSLMODE"] ?? "";
+  // `no-verify` is the driver's own mode.
+  const mode = inUrl ?? (inEnvironment === "no-verify" ? "require" : ENVIRONMENT_MODES.find((each) => each === inEnvironment));
+  if (mode === undefined) return null;
+  const client = clientCertificate(cert, key);
+  const caFile = root ?? (process.env["PGSSLROOTCERT"] === SYSTEM_CAS ? SYSTEM_CAS : fileIn("PGSSLROOTCERT"));
+  const hasOwnCa = caFile !== null && caFile !== SYSTEM_CAS;
+  if (!hasOwnCa && (inUrl === "verify-ca" || (inUrl === "require" && root !== undefined)))
     throw refused("would accept any certificate of a public CA: give your own CA's file in sslrootcert, or use sslmode=verify-full");
+  if (mode === "verify-full" || (mode === "verify-ca" && !hasOwnCa)) return { mode: "verify-full", caFile, ...client };
   // As in libpq, `require` verifies the certificate if there is a CA file.
-  return { mode: mode === "require" && caFile !== null ? "verify-ca" : mode, caFile, certFile, keyFile };
+  const verifiesCa = mode === "verify-ca" || (mode === "require" && hasOwnCa && (inUrl ?? inEnvironment) === "require");
+  return verifiesCa ? { mode: "verify-ca", caFile, ...client } : { mode, caFile: null, ...client };
+}
+
+function clientCertificate(cert: string | undefined, key: string | undefined): Pick<PostgresTls, "certFile" | "keyFile"> {
+  const [certFile, keyFile] = [cert ?? fileIn("PGSSLCERT"), key ?? fileIn("PGSSLKEY")];
+  if (certFile !== null && keyFile !== null) return { certFile, keyFile };
+  if ((cert ?? key) !== undefined) throw refused("has only one of sslcert and sslkey: give both");
+  return { certFile: null, keyFile: null };
+}
+
+/** As in libpq, a variable that names no existing file counts as unset. */
+function fileIn(variable: string): string | null {
+  const file = process.env[variable] ?? "";
+  return existsSync(file) ? file : null;
 }
 
 function oneOf<T extends string>(query: ReadonlyMap<string, string>, name: string, values: readonly T[]): T | null {
