@@ -69,13 +69,14 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
   const database = databaseOf(settings.storeUrl);
   const safetyCheck = createSafetyCheck(log, database, (why) => replica?.setUnsafeStore(why));
-  const permissions = createPermissions({
+  const checked = createPermissions({
     log,
     database,
-    check: () => store.checkWarnings(),
+    check: () => safetyCheck.run("configuration", store, store.checkWarnings),
     report: () => replica?.report() ?? null,
     leaseProblemAt: async (member) => (await others?.leaseProblemAt(member)) ?? null,
   });
+  const permissions: Permissions = { ...checked, warnings: () => [...checked.warnings(), ...safetyCheck.failures()] };
   const store: DatabaseStore = await openStore({
     limits,
     formats,

@@ -5,6 +5,8 @@ import type { createLogger } from "../telemetry/log.ts";
 
 const EVERY_MS = 5_000;
 
+type Subject = "durability" | "capacity" | "configuration";
+
 export type SafetyCheck = {
   /** Why the store is unsafe and voting is suspended, with the fix for each reason; null if it is safe. */
   whyUnsafe(): string | null;
@@ -17,6 +19,10 @@ export type SafetyCheck = {
   full(): string | null;
   /** Records the result of a capacity check. */
   recordCapacity(found: string | null): void;
+  /** The checks whose last run failed although the store is reachable, each with its cause. The previous result stays in effect. */
+  failures(): string[];
+  /** Runs a check, and records whether it could run. @throws as `check` */
+  run<T>(subject: Subject, store: Pick<DatabaseStore, "reachable">, check: () => Promise<T>): Promise<T>;
 };
 
 /** Tracks whether the store may lose acknowledged writes. While it may, `setUnsafe` suspends this replica's voting. */
@@ -27,6 +33,7 @@ export function createSafetyCheck(
 ): SafetyCheck {
   let whyUnsafe: string | null = null;
   let full: string | null = null;
+  const failures = new Map<Subject, string>();
   return {
     whyUnsafe: () => whyUnsafe,
     recordDurability(problems) {
@@ -46,17 +53,31 @@ export function createSafetyCheck(
       }
       full = found;
     },
+    failures: () => [...failures.values()],
+    async run(subject, store, check) {
+      try {
+        const result = await check();
+        if (failures.delete(subject)) log.info({}, `this process checks the ${subject} of its store again`);
+        return result;
+      } catch (error) {
+        const text = `This process cannot check the ${subject} of its store: ${(error as Error).message}.`;
+        // An unreachable store reports that itself.
+        if (!store.reachable()) failures.delete(subject);
+        else {
+          if (!failures.has(subject)) log.warn({}, text);
+          failures.set(subject, text);
+        }
+        throw error;
+      }
+    },
   };
 }
 
 /** Checks the database now and then every 5 s, since its settings can change while it runs. The store itself checks each new connection. */
 export async function keepChecking(safetyCheck: SafetyCheck, store: DatabaseStore, signal: AbortSignal, everyMs = EVERY_MS): Promise<void> {
   for (; !signal.aborted; await systemClock.sleep(everyMs, signal)) {
-    try {
-      safetyCheck.recordDurability(await store.checkDurability());
-      safetyCheck.recordCapacity(await store.checkCapacity());
-    } catch {
-      // The database cannot be reached. The store reports that itself.
-    }
+    // `run` has reported a failure.
+    await safetyCheck.run("durability", store, store.checkDurability).then(safetyCheck.recordDurability, () => undefined);
+    await safetyCheck.run("capacity", store, store.checkCapacity).then(safetyCheck.recordCapacity, () => undefined);
   }
 }

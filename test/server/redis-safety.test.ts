@@ -5,6 +5,7 @@ import { Redis } from "ioredis";
 import { storeProblems } from "../../server/components.ts";
 import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";
+import { startWire } from "../proposals/store-redis-wire.ts";
 import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { startRedis } from "../support/redis.ts";
 
@@ -47,4 +48,33 @@ test("a Redis at its maxmemory: not ready, with the reason and one line, until i
   await operator.config("SET", "maxmemory", `${used * 4}`);
   await until("it is over", () => said().length === 0);
   assert.equal(lines.at(-1), "Redis takes writes again");
+});
+
+test("a check that cannot run is a warning while Redis is reachable, and the other check goes on", async (t) => {
+  const redis = await startRedis();
+  t.after(() => redis.stop());
+  const [operator, wire, stop] = [new Redis(redis.url), await startWire(redis.port), new AbortController()];
+  // Without ACL DRYRUN, the durability check opens a second connection.
+  await operator.call("ACL", "SETUSER", "epoxy", "on", ">secret", "~*", "+@all", "-acl");
+  const lines: string[] = [];
+  const log = { debug() {}, info() {}, warn: (_: object, line: string) => void lines.push(line), error() {} };
+  const store = await openStore({ url: wire.url.replace("//", "//epoxy:secret@"), processId: "test", log });
+  t.after(async () => {
+    stop.abort();
+    operator.disconnect();
+    await store.close().then(wire.close);
+  });
+  const safetyCheck = createSafetyCheck(log as never, "Redis", () => undefined);
+  const until = (what: string, isSo: () => boolean) => eventually(what, hangTimeoutMs, async () => isSo());
+  wire.refuses = true;
+  void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
+  await until("it warns", () => safetyCheck.failures().length > 0);
+  assert.match(safetyCheck.failures().join(), /^This process cannot check the durability of its store: Redis /);
+  await operator.config("SET", "maxmemory", "1");
+  await until("it finds Redis full", () => safetyCheck.full() !== null);
+  await operator.config("SET", "maxmemory", "0");
+  assert.equal(lines.filter((line) => line.includes("cannot check")).length, 1);
+
+  wire.cut();
+  await until("only the outage is reported", () => !store.reachable() && safetyCheck.failures().length === 0);
 });

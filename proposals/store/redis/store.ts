@@ -2,6 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import type { Redis } from "ioredis";
+import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits } from "../../../protocol/limits.ts";
 import { type Backend, SHORT_BYTES } from "../backend.ts";
@@ -49,7 +50,11 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     const { username, password } = parseRedisUrl(currentUrl());
     Object.assign(redis.options, { username, password });
   });
-  const asDefaultUser: AsDefaultUser = (commands) => queryAsDefaultUser(currentUrl(), commands);
+  const asDefaultUser: AsDefaultUser = (commands) =>
+    queryAsDefaultUser(currentUrl(), commands).catch((cause: Error) => {
+      const fix = "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
+      throw new EpoxyError("notReady", `Redis does not serve a second connection (${cause.message}): ${fix}`, {}, { cause });
+    });
   const checkDurability = createDurabilityCheck(asDefaultUser);
   const checkMaxmemory = createMaxmemoryCheck();
   const scripts = scriptsFor({ ...options, processId });
