@@ -15,6 +15,10 @@ export const lockStatus = withClient<{ readonly base64?: boolean }>(async ({ cli
   ];
   if (json) printJson(status);
   else if (rows.length > 0) line(table(["state", "lease", "owner"], rows));
-  else note(`${quote(key)} is free`);
+  else if (status.limit === 1) note(`${quote(key)} is free`);
+  if (!json && status.limit > 1 && status.holders.length === 0)
+    note(
+      `${quote(key)} has no holder, but its key still has the marker of a semaphore with the limit ${status.limit}. The next \`epoxy lock\` on it removes the marker`,
+    );
   return exit.done;
 });

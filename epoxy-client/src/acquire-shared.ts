@@ -8,14 +8,23 @@ import type { LeaseHandle } from "./leases.ts";
 import { limitIn, markerOf, numberedKey, recordOf, slotOf } from "./lock-keys.ts";
 import { enqueue, type Place, PlaceLost, type Session, setRecord, untilHead, versionAt } from "./lock-queue.ts";
 import { listSlots, listWaiting } from "./lock-status.ts";
-import { clearMarker, hasNoLease, heldError, isKeyExpired, spreadMs, type Txn, untilFewerSlots, untilUnlocked } from "./lock-waits.ts";
+import type { Turn } from "./lock-turns.ts";
+import {
+  type Blocked,
+  clearMarker,
+  heldError,
+  isKeyExpired,
+  permanentSlotsAdvice,
+  stillHeld,
+  type Txn,
+  untilFewerSlots,
+  untilUnlocked,
+} from "./lock-waits.ts";
 import { backoffAfter, isOutage } from "./outages.ts";
 
-/** `limit` is 1 for a lock. */
-export type Mode = { readonly limit: number; readonly ordered: boolean };
+/** `limit` is 1 for a lock. `turn` is null for an ordered call, which waits in the cluster's queue instead. */
+export type Mode = { readonly limit: number; readonly turn: Turn | null };
 type Acquired = { readonly version: number; readonly slot?: Omit<NonNullable<Held["slot"]>, "clear"> };
-/** What the name's key held when an attempt failed. `version` is missing if all slots were taken. */
-type Blocked = { readonly current: WireBytes | null; readonly version?: number };
 type Retry = <T>(send: () => Promise<T>, lease?: LeaseHandle) => Promise<T>;
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
@@ -45,8 +54,8 @@ export async function acquireShared(acquirer: Acquirer, wanted: Wanted, mode: Mo
       },
     };
     try {
-      const place = mode.ordered ? await takeTurn(session, waitMs) : null;
-      const { version, slot } = await contend(session, acquirer.txn, mode.limit, place);
+      const place = mode.turn === null ? await waitInQueue(session, waitMs) : null;
+      const { version, slot } = await contend(session, acquirer.txn, mode, place);
       if (lease.signal.aborted) throw new PlaceLost();
       const clear = (given = {}) => clearMarker(acquirer.txnOnRelease, key, mode.limit, callOptionsOf(given));
       return holdings.add({ ...own, key, kind, version, slot: slot && { ...slot, clear } });
@@ -80,7 +89,7 @@ function createRetry({ transport: { runtime, closed } }: Acquirer, options: Elec
 }
 
 /** Returns when no waiter is ahead. A call that does not wait takes no place (step 23). */
-async function takeTurn(session: Session, waitMs: number): Promise<Place | null> {
+async function waitInQueue(session: Session, waitMs: number): Promise<Place | null> {
   if (waitMs <= 0) {
     const waiting = await session.read((call) => listWaiting(session, session.name, call));
     if (waiting.length > 0) throw heldError(session.name, null, false);
@@ -91,34 +100,33 @@ async function takeTurn(session: Session, waitMs: number): Promise<Place | null>
   return place;
 }
 
-async function contend(session: Session, txn: Txn, limit: number, place: Place | null): Promise<Acquired> {
-  const { name, transport } = session;
+async function contend(session: Session, txn: Txn, mode: Mode, place: Place | null): Promise<Acquired> {
+  const { name } = session;
+  const { limit, turn } = mode;
   for (;;) {
-    const tried = await tryAcquire(session, limit, place);
+    const tried = await tryAcquire(session, mode, place);
     if (!("current" in tried)) return tried;
-    const { current, version } = tried;
-    const theirs = limitIn(current);
+    const theirs = limitIn(tried.current);
     if (theirs !== null && theirs !== limit) {
       if (await session.read((call) => clearMarker(txn, name, theirs, call))) continue;
       if (limit > 1) throw mismatchError(name, limit, theirs);
     }
     const wait = session.wait();
-    if (wait.ms <= 0) {
-      const isPermanent = theirs === null && (await hasNoLease(session, name, Number(version), { signal: wait.signals[0] }));
-      throw heldError(name, current, isPermanent);
-    }
-    await (theirs === null ? untilUnlocked(session, name, wait) : untilFewerSlots(session, name, limit, wait));
-    const jitterMs = Math.min(session.wait().ms, transport.runtime.random() * spreadMs);
-    if (place === null && jitterMs > 0) await transport.runtime.sleep(jitterMs, [...wait.signals, transport.closed]);
+    if (wait.ms <= 0) throw await stillHeld(session, name, limit, tried, wait.signals[0]);
+    // A slot may be free by the time that this call gets the turn.
+    if (await turn?.take(wait)) continue;
+    const jitter = turn?.jitterMs ?? null;
+    await (theirs === null ? untilUnlocked(session, name, wait, jitter) : untilFewerSlots(session, name, limit, wait, jitter));
   }
 }
 
 /** Steps 19 and 23. */
-async function tryAcquire(session: Session, limit: number, place: Place | null): Promise<Acquired | Blocked> {
+async function tryAcquire(session: Session, mode: Mode, place: Place | null): Promise<Acquired | Blocked> {
+  const { limit } = mode;
   const { name, owner, lease } = session;
   const marker = markerOf(limit);
   for (;;) {
-    const index = limit === 1 ? undefined : await findFreeSlot(session, limit);
+    const index = limit === 1 ? undefined : await findFreeSlot(session, mode);
     if (index === null) return { current: marker };
     const slot = index === undefined ? null : { index, key: numberedKey(name, "slot", index) };
     const checks = [
@@ -139,18 +147,20 @@ async function tryAcquire(session: Session, limit: number, place: Place | null):
 }
 
 /** Chooses at random, so that concurrent clients rarely collide. Returns null if all slots are held. */
-async function findFreeSlot(session: Session, limit: number): Promise<number | null> {
+async function findFreeSlot(session: Session, { limit, turn }: Mode): Promise<number | null> {
   const slots = await session.read((call) => listSlots(session, session.name, call));
-  for (const { value } of slots) {
+  for (const { value, lease } of slots) {
     const theirs = recordOf(value)?.limit ?? limit;
-    if (theirs !== limit) throw mismatchError(session.name, limit, theirs);
+    if (theirs !== limit) throw mismatchError(session.name, limit, theirs, lease === undefined);
   }
   const held = new Set(slots.map(({ key }) => slotOf(key)));
   const free = Array.from({ length: limit }, (_, slot) => slot).filter((slot) => !held.has(slot));
+  turn?.admit(free.length);
   return free[Math.floor(session.transport.runtime.random() * free.length)] ?? null;
 }
 
-function mismatchError(name: WireBytes, ours: number, limit: number): NothingHappened {
-  const message = `the semaphore ${JSON.stringify(name)} is held with the limit ${limit}, not ${ours}: use the same limit, or try again when it has no holders`;
+function mismatchError(name: WireBytes, ours: number, limit: number, isPermanent = false): NothingHappened {
+  const advice = isPermanent ? `, and has ${permanentSlotsAdvice(name)}` : ": use the same limit, or try again when it has no holders";
+  const message = `the semaphore ${JSON.stringify(name)} is held with the limit ${limit}, not ${ours}${advice}`;
   return new NothingHappened({ code: "limitMismatch", message, status: null, endpoint: "", details: { limit } });
 }

@@ -5,17 +5,8 @@ import { OutcomeUnknown } from "./errors.ts";
 import type { Held, Holdings, LockHandle } from "./holdings.ts";
 import type { KeptLease, LeaseOptions } from "./leases.ts";
 import { limitIn } from "./lock-keys.ts";
-import {
-  clearMarker,
-  hasNoLease,
-  heldError,
-  isKeyExpired,
-  spreadMs,
-  type Txn,
-  untilFewerSlots,
-  untilUnlocked,
-  type Watcher,
-} from "./lock-waits.ts";
+import type { Turn } from "./lock-turns.ts";
+import { clearMarker, isKeyExpired, stillHeld, type Txn, untilFewerSlots, untilUnlocked, type Watcher } from "./lock-waits.ts";
 import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
 import type { Expect, ProposalResponse, ResultJson } from "./types.ts";
 
@@ -37,13 +28,14 @@ export type Acquirer = Watcher & {
 export type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
 
 /** @throws NothingHappened, OutcomeUnknown, TypeError */
-export async function acquire(acquirer: Acquirer, wanted: Wanted, options: ElectOptions): Promise<LockHandle> {
+export async function acquire(acquirer: Acquirer, wanted: Wanted, turn: Turn, options: ElectOptions): Promise<LockHandle> {
   const { transport, holdings } = acquirer;
   const { runtime, closed } = transport;
   const { key, kind } = wanted;
   const call = callOptionsOf(options);
   const deadlineMs = runtime.nowMs() + waitOf(options);
   const leftMs = () => deadlineMs - runtime.nowMs();
+  const wait = () => ({ ms: leftMs(), signals: [call.signal], onRetry: options.onRetry });
   const claim = createClaim(acquirer, wanted, { ...call, ttlMs: options.ttlMs });
   try {
     for (let failures = 0; ; ) {
@@ -65,10 +57,12 @@ export async function acquire(acquirer: Acquirer, wanted: Wanted, options: Elect
       const { own, result } = attempt;
       if (result?.ok === true && !own.lease.signal.aborted) return holdings.add({ ...own, key, kind, version: Number(result.version) });
       if (result?.ok === false && result.error === "expectedValueDoesNotMatch") {
-        if (leftMs() <= 0) throw heldError(key, result.current, !isSemaphore && (await hasNoLease(acquirer, key, result.version, call)));
-        const wait = { ms: leftMs(), signals: [call.signal], onRetry: options.onRetry };
-        await (isSemaphore ? untilFewerSlots(acquirer, key, 1, wait) : untilUnlocked(acquirer, key, wait));
-        if (leftMs() > 0) await runtime.sleep(Math.min(leftMs(), runtime.random() * spreadMs), [call.signal, closed]);
+        if (leftMs() <= 0) throw await stillHeld(acquirer, key, 1, result, call.signal);
+        await turn.take(wait());
+        if (leftMs() <= 0) continue;
+        await (isSemaphore
+          ? untilFewerSlots(acquirer, key, 1, wait(), turn.jitterMs)
+          : untilUnlocked(acquirer, key, wait(), turn.jitterMs));
       } else {
         // The lease was lost before the write's response arrived. If the write was applied, revoking the lease frees the key.
         await claim.abandon();

@@ -8,6 +8,7 @@ import type { Holding, LockHandle } from "./holdings.ts";
 import type { HandleMethod } from "./leases.ts";
 import { limitIn, limitMax, nameBytesMax } from "./lock-keys.ts";
 import { type LockStatus, readStatus } from "./lock-status.ts";
+import { createTurns, type TurnOf } from "./lock-turns.ts";
 import { checkOptions, type Names } from "./options.ts";
 import type { RetryOption } from "./outages.ts";
 
@@ -22,8 +23,9 @@ type Work<T> = (held: LockHandle) => T | Promise<T>;
 const electNames: Names<ElectOptions> = { ...callNames, ttlMs: true, waitMs: true, onRetry: true, ordered: true };
 const lockNames: Names<LockOptions> = { ...electNames, limit: true, owner: true };
 
-export function createElections(acquirer: Acquirer) {
-  const { transport, holdings, readKey } = acquirer;
+export function createElections(parts: Acquirer) {
+  const { transport, holdings, readKey } = parts;
+  const acquirer = { ...parts, turnOf: createTurns(transport) };
   async function elect(name: Bytes | WireBytes, value: Bytes | WireBytes, options: ElectOptions = {}): Promise<LockHandle> {
     checkOptions("elect", options, electNames);
     return holdings.track(
@@ -44,7 +46,13 @@ export function createElections(acquirer: Acquirer) {
     async *leader(name: Bytes | WireBytes, options: Pick<CallOptions, "signal"> & RetryOption = {}): AsyncGenerator<WireBytes | null> {
       checkOptions("leader", options, { signal: true, onRetry: true });
       const following = { signal: callOptionsOf(options).signal, onRetry: options.onRetry, hasResponded: false };
-      for await (const { value } of followKey(transport, readKey, wireOf(name, "a key"), following)) yield value;
+      let wasVacant = false;
+      for await (const { value } of followKey(transport, readKey, wireOf(name, "a key"), following)) {
+        // The marker of a semaphore names no leader.
+        const isVacant = value === null || limitIn(value) !== null;
+        if (!isVacant || !wasVacant) yield isVacant ? null : value;
+        wasVacant = isVacant;
+      }
     },
     /**
      * Runs `work` while holding the lock: `lock(name, work)` or `lock(name, options, work)`. `work` must stop when its `signal` is aborted,
@@ -80,15 +88,28 @@ export function createElections(acquirer: Acquirer) {
 }
 
 /** @throws TypeError */
-function acquireAs(acquirer: Acquirer, wanted: Wanted, limit: number, options: ElectOptions): Promise<LockHandle> {
+async function acquireAs(
+  acquirer: Acquirer & { readonly turnOf: TurnOf },
+  wanted: Wanted,
+  limit: number,
+  options: ElectOptions,
+): Promise<LockHandle> {
   const ordered = options.ordered ?? false;
   if (typeof ordered !== "boolean") throw new TypeError(`ordered must be true or false, not ${kindOf(ordered)}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > limitMax)
     throw new TypeError(`limit must be an integer from 1 to ${limitMax}, not ${typeof limit === "number" ? limit : kindOf(limit)}`);
   if (limitIn(wanted.value) !== null) throw new TypeError(`the value ${wanted.value} is reserved for semaphores: choose another one`);
-  if (limit === 1 && !ordered) return acquire(acquirer, wanted, options);
+  const isPlain = limit === 1 && !ordered;
   const { length } = fromWire(wanted.key);
-  if (length < 1 || length > nameBytesMax)
+  if (!isPlain && (length < 1 || length > nameBytesMax))
     throw new TypeError(`the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`);
-  return acquireShared(acquirer, wanted, { limit, ordered }, options);
+  if (ordered) return acquireShared(acquirer, wanted, { limit, turn: null }, options);
+  const onRetry: ElectOptions["onRetry"] = (error) => {
+    turn.report(error);
+    options.onRetry?.(error);
+  };
+  const reporting = { ...callOptionsOf(options), ttlMs: options.ttlMs, waitMs: options.waitMs, onRetry };
+  const turn = acquirer.turnOf(wanted.key, limit);
+  const acquiring = isPlain ? acquire(acquirer, wanted, turn, reporting) : acquireShared(acquirer, wanted, { limit, turn }, reporting);
+  return acquiring.finally(turn.leave);
 }

@@ -70,7 +70,7 @@ function isSameState(a: KeyState, b: KeyState): boolean {
   return a.version === b.version && areSame(a.value, b.value);
 }
 
-type Seen = KeyState | "gap" | "progress";
+type Seen = (KeyState & { readonly key: WireBytes }) | "gap" | "progress";
 type Watched = {
   readonly key: WireBytes;
   readonly signal: AbortSignal | undefined;

@@ -200,7 +200,8 @@ function byProposal(key: WireBytes): ReadRequest {
     take(response) {
       const [result] = jsonWith<ProposalResponse>("results")(response)?.results ?? [];
       if (result?.ok !== true) return undefined;
-      return { key, value: result.value ?? null, version: result.version ?? 0, endpoint: response.endpoint };
+      const { value = null, version = 0, lease } = result;
+      return { key, value, version, ...(lease === undefined ? {} : { lease }), endpoint: response.endpoint };
     },
   };
 }

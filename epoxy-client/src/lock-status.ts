@@ -7,7 +7,7 @@ import { type LockRecord, limitIn, nameBytesMax, parseLockKey, prefixOf, recordO
 import type { KeyResponse } from "./types.ts";
 
 export type LockStatus = {
-  /** The limit of the semaphore. It is 1 for a lock, and for a name that is not in use. */
+  /** The limit of the semaphore. It is 1 for a lock, and for a name that is not in use. Above 1 without holders, only the marker is left. */
   readonly limit: number;
   /** `lease` is null for a key that has none, and so never expires. */
   readonly holders: readonly { readonly owner: WireBytes; readonly lease: string | null; readonly slot: number }[];

@@ -3,11 +3,11 @@ import type { WireBytes } from "./bytes.ts";
 import type { CallOptions, CommandOptions } from "./commands.ts";
 import { NothingHappened, RequestError } from "./errors.ts";
 import { eventsAt, followKey, type KeyState } from "./follow-key.ts";
-import { limitIn, markerOf, numberedKey, prefixOf } from "./lock-keys.ts";
+import { limitIn, markerOf, numberedKey, prefixOf, recordOf, slotOf } from "./lock-keys.ts";
 import { type LockReader, listSlots } from "./lock-status.ts";
 import { backoffAfter, isOutage, latestOf, type RetryOption } from "./outages.ts";
 import type { Transport } from "./transport.ts";
-import type { ProposalResponse, TxnJson } from "./types.ts";
+import type { KeyResponse, ProposalResponse, TxnJson } from "./types.ts";
 import { onAbort } from "./waiting.ts";
 
 export type Txn = (txn: Omit<TxnJson, "kind">, options: CommandOptions) => Promise<ProposalResponse>;
@@ -15,8 +15,9 @@ export type Watcher = LockReader & { readonly transport: Transport };
 /** A wait also ends after `ms`, when one of the signals is aborted, and when the client is closed. */
 export type Wait = RetryOption & { readonly ms: number; readonly signals: readonly (AbortSignal | undefined)[] };
 
-/** Jitter against a thundering herd: all unordered waiters learn at the same moment that the lock is free. */
-export const spreadMs = 100;
+/** Draws the time for which a key must stay free before the waiter writes it. Null for the head of a queue, which does not race. */
+export type Jitter = (() => number) | null;
+
 /** A waiter that cannot watch polls with the backoff of this many failures. */
 const pollFailures = 4;
 
@@ -31,23 +32,34 @@ export function untilKey(watcher: Watcher, key: WireBytes, wait: Wait, isMet: (s
 }
 
 /** Waits until no lock holds the key. */
-export async function untilUnlocked(watcher: Watcher, key: WireBytes, wait: Wait): Promise<void> {
-  await untilKey(watcher, key, wait, ({ value, lease }) => {
-    if (value === null || limitIn(value) !== null) return true;
-    if (lease === undefined) wait.onRetry?.(heldError(key, value, true));
-    return false;
-  });
+export function untilUnlocked(watcher: Watcher, key: WireBytes, wait: Wait, jitter: Jitter): Promise<void> {
+  return withJitter(watcher.transport, wait, jitter, (wait, isDue) =>
+    untilKey(watcher, key, wait, ({ value, lease }) => {
+      const isFree = value === null || limitIn(value) !== null;
+      if (!isFree && lease === undefined) wait.onRetry?.(heldError(key, value, true));
+      return isDue(isFree);
+    }),
+  );
 }
 
 /** Waits until fewer than `count` slots are held. It also returns when any slot is released, and after an outage. */
-export async function untilFewerSlots(watcher: Watcher, name: WireBytes, count: number, wait: Wait): Promise<void> {
-  const { runtime, endpoints, closed } = watcher.transport;
-  await within(watcher.transport, wait, async (signal) => {
+export function untilFewerSlots(watcher: Watcher, name: WireBytes, count: number, wait: Wait, jitter: Jitter): Promise<void> {
+  const { transport } = watcher;
+  const { runtime, endpoints, closed } = transport;
+  const follow = async (signal: AbortSignal, isDue: IsDue) => {
     const watched = { key: prefixOf(name, "slot"), signal, isLegacy: false, isPrefix: true };
+    const released = new Set<number>();
+    let hasRoom = false;
     try {
-      for await (const seen of eventsAt(watcher.transport, endpoints.order()[0] ?? "", watched)) {
+      for await (const seen of eventsAt(transport, endpoints.order()[0] ?? "", watched)) {
         if (seen === "progress") continue;
-        if (seen === "gap" ? (await listSlots(watcher, name, { signal })).length < count : seen.value === null) return;
+        if (seen === "gap") {
+          const slots = await listSlots(watcher, name, { signal });
+          hasRoom = slots.length < count;
+          if (countPermanent(slots) >= count) wait.onRetry?.(heldError(name, markerIn(slots), true));
+        } else if (seen.value === null) released.add(slotOf(seen.key));
+        else released.delete(slotOf(seen.key));
+        if (isDue(hasRoom || released.size > 0)) return;
       }
     } catch (error) {
       if (signal.aborted || closed.aborted) return;
@@ -55,7 +67,24 @@ export async function untilFewerSlots(watcher: Watcher, name: WireBytes, count: 
       wait.onRetry?.(error);
       await runtime.sleep(backoffAfter(pollFailures, runtime), [signal, closed]);
     }
-  });
+  };
+  return withJitter(transport, wait, jitter, (wait, isDue) => within(transport, wait, (signal) => follow(signal, isDue)));
+}
+
+/** Takes each new state of what is watched, and returns true if the wait should end at once. */
+type IsDue = (isFree: boolean) => boolean;
+
+/** Keeps watching during the jitter, so that a waiter which sees another client win sends no request. */
+async function withJitter({ runtime }: Transport, wait: Wait, jitter: Jitter, run: (wait: Wait, isDue: IsDue) => Promise<unknown>) {
+  const elapsed = new AbortController();
+  let cancel: (() => void) | undefined;
+  const isDue: IsDue = (isFree) => {
+    if (jitter === null) return isFree;
+    if (!isFree) cancel?.();
+    cancel = isFree ? (cancel ?? runtime.after(jitter(), () => elapsed.abort())) : undefined;
+    return false;
+  };
+  await run({ ...wait, signals: [...wait.signals, elapsed.signal] }, isDue).finally(() => cancel?.());
 }
 
 /** spec/LEASES.md step 20. Returns false if the semaphore has a holder. It is safe to repeat at any time. */
@@ -73,18 +102,43 @@ export function isKeyExpired(error: unknown): error is RequestError {
 
 export function heldError(key: WireBytes, current: WireBytes | null, isPermanent: boolean): NothingHappened {
   const name = JSON.stringify(key);
-  const who = limitIn(current) === null ? `another client holds ${name}` : `other clients hold the semaphore ${name}`;
-  const message = isPermanent
-    ? `${name} exists without a lease, so it will not expire: delete the key if no process uses it`
-    : `${current === null ? `other clients are ahead in the queue for ${name}` : who}: wait longer, or try again later`;
+  const isSemaphore = limitIn(current) !== null;
+  const who = isSemaphore ? `other clients hold the semaphore ${name}` : `another client holds ${name}`;
+  const message = !isPermanent
+    ? `${current === null ? `other clients are ahead in the queue for ${name}` : who}: wait longer, or try again later`
+    : isSemaphore
+      ? `the semaphore ${name} has ${permanentSlotsAdvice(key)}`
+      : `${name} exists without a lease, so it will not expire: delete the key if no process uses it`;
   const details = isPermanent ? { current, hasLease: false } : { current };
   return new NothingHappened({ code: "held", message, status: null, endpoint: "", details });
 }
 
-/** Only improves a message, so it makes one local read and treats a failure or another version as "no". */
-export async function hasNoLease({ readKey }: LockReader, key: WireBytes, version: number, { signal }: CallOptions): Promise<boolean> {
-  const found = await readKey(key, { read: "local", maxAttempts: 1, timeoutMs: 1_000, signal }).catch(() => null);
-  return found?.version === version && found.lease === undefined;
+export function permanentSlotsAdvice(name: WireBytes): string {
+  return `slots without a lease, which will not expire: delete those keys below ${JSON.stringify(prefixOf(name, "slot"))} if no process uses them`;
+}
+
+/** What the name's key held when an attempt failed. `version` is missing if all slots were taken. */
+export type Blocked = { readonly current: WireBytes | null; readonly version?: number | undefined };
+
+/**
+ * The error of a call with this limit whose wait is over. Whether the keys in its way have leases only improves the message, so the read
+ * is brief, and a failure or another version counts as "they have".
+ */
+export async function stillHeld(reader: LockReader, name: WireBytes, limit: number, blocked: Blocked, signal: AbortSignal | undefined) {
+  const { current, version } = blocked;
+  const call = { timeoutMs: 1_000, signal };
+  if (limitIn(current) !== null)
+    return heldError(name, current, countPermanent(await listSlots(reader, name, call).catch(() => [])) >= limit);
+  const found = await reader.readKey(name, { ...call, read: "local", maxAttempts: 1 }).catch(() => null);
+  return heldError(name, current, found !== null && found.version === version && found.lease === undefined);
+}
+
+function countPermanent(slots: readonly KeyResponse[]): number {
+  return slots.filter(({ lease }) => lease === undefined).length;
+}
+
+function markerIn(slots: readonly KeyResponse[]): string {
+  return markerOf(recordOf(slots[0]?.value ?? null)?.limit ?? slots.length);
 }
 
 async function within<T>({ runtime }: Transport, { ms, signals }: Wait, run: (signal: AbortSignal) => Promise<T>): Promise<T | null> {

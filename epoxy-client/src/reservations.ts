@@ -4,12 +4,15 @@ import { areSame, type Bytes, type WireBytes, wireOf } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type LeaseOption, notApplied, type WriteOptions, writeNames } from "./commands.ts";
 import { RequestError } from "./errors.ts";
 import type { Found, ReadKeyOptions } from "./keys.ts";
+import { limitIn } from "./lock-keys.ts";
+import { clearMarker, type Txn } from "./lock-waits.ts";
 import type { MaxAgeOption } from "./max-age.ts";
 import { checkOptions } from "./options.ts";
 import type { Runtime } from "./runtime.ts";
 import type { Expect, ProposalResponse } from "./types.ts";
 
 type Operations = {
+  readonly txn: Txn;
   readKey(key: Bytes | WireBytes, options: ReadKeyOptions): Promise<Pick<Found, "value" | "lease">>;
   checkAndSet(key: Bytes | WireBytes, expect: Expect, newValue: WireBytes, options: WriteOptions & LeaseOption): Promise<ProposalResponse>;
 };
@@ -19,7 +22,7 @@ export type ReserveOptions = WriteOptions & LeaseOption;
 export type Reservation = { readonly owner: WireBytes; readonly isMine: boolean };
 
 export function createReservations(
-  { readKey, checkAndSet }: Operations,
+  { readKey, checkAndSet, txn }: Operations,
   { timeoutDefaultMs, endpoints }: { readonly timeoutDefaultMs: number; readonly endpoints: number },
   runtime: Runtime,
 ) {
@@ -67,17 +70,27 @@ export function createReservations(
       const found = held === null ? null : reservation(held, offered);
       // If these reads say that the key is ours, it may still have been released elsewhere and taken by another client. The write decides
       // that by consensus.
-      if (found !== null && !found.isMine) return found;
+      if (found !== null && !found.isMine && limitIn(found.owner) === null) return found;
       const { idempotencyKey, lease } = options;
       const expectOneOf = lease == null ? [null] : [null, offered];
-      const left = { idempotencyKey, lease, signal, timeoutMs: deadlineMs - runtime.nowMs() };
-      const [result] = (await checkAndSet(key, { expectOneOf }, offered, left)).results;
-      if (result?.ok === true) return { owner: offered, isMine: true };
-      if (result?.error === "expectedValueDoesNotMatch" && result.current !== null) return reservation(result.current, offered);
-      if (result?.error === "leaseNotFound") throw notApplied(result, "");
-      throw new TypeError(`reserve got a result that it does not know: ${JSON.stringify(result)}. Is the server newer than this client?`);
+      const left = () => ({ signal, timeoutMs: deadlineMs - runtime.nowMs() });
+      const write = async () => decided(await checkAndSet(key, { expectOneOf }, offered, { ...left(), idempotencyKey, lease }), offered);
+      const first = await write();
+      // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
+      const limit = first.isMine ? null : limitIn(first.owner);
+      const isCleared = limit !== null && (await clearMarker(txn, wireOf(key, "a key"), limit, left()).catch(unlessRefused));
+      // With an idempotency key, another write would only get the same result.
+      return isCleared === true && idempotencyKey === undefined ? write() : first;
     },
   };
+}
+
+/** @throws NothingHappened `leaseNotFound` */
+function decided({ results: [result] }: ProposalResponse, offered: WireBytes): Reservation {
+  if (result?.ok === true) return { owner: offered, isMine: true };
+  if (result?.error === "expectedValueDoesNotMatch" && result.current !== null) return reservation(result.current, offered);
+  if (result?.error === "leaseNotFound") throw notApplied(result, "");
+  throw new TypeError(`reserve got a result that it does not know: ${JSON.stringify(result)}. Is the server newer than this client?`);
 }
 
 function reservation(owner: WireBytes, offered: WireBytes): Reservation {

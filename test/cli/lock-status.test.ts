@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
 
-test("the second column has the holder's lease, and a free lock has no row", async (t) => {
+test("the second column has the holder's lease, a free lock has no row, and a leftover marker is reported", async (t) => {
   const { places } = await servedCluster(t);
   const at = (...args: string[]) => runCli([...args, "--api", places[0].apiUrl], { env: { EPOXY_TOKEN: adminToken } });
   const lease = (await at("lease", "grant", "3600")).stdout.trim();
@@ -13,5 +13,9 @@ test("the second column has the holder's lease, and a free lock has no row", asy
   assert.deepEqual([held.code, held.stdout], [0, `holds\t${lease}\tlocked\n`]);
   await at("lease", "revoke", lease);
   const free = await at("lock-status", "stuck");
-  assert.deepEqual([free.code, free.stdout], [0, ""]);
+  assert.deepEqual([free.code, free.stdout, free.stderr], [0, "", '"stuck" is free\n']);
+  await at("put", "stuck", "epoxy-semaphore:2");
+  const marked = await at("lock-status", "stuck");
+  assert.deepEqual([marked.code, marked.stdout], [0, ""]);
+  assert.match(marked.stderr, /^"stuck" has no holder, but .* marker of a semaphore with the limit 2/);
 });
