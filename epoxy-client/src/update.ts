@@ -34,6 +34,7 @@ export type UpdateResponse<Next> = Omit<KeyResponse, "value"> & { readonly value
 type State = Pick<Found, "value" | "version" | "lease">;
 
 const maxAttemptsDefault = 1_000;
+const backoffMsMax = 1_000;
 
 export function createUpdate({ readKey, put, delete: remove }: Operations, timeoutDefaultMs: number, runtime: Runtime) {
   /**
@@ -67,17 +68,28 @@ export function createUpdate({ readKey, put, delete: remove }: Operations, timeo
       const entry = { key: toWire(key), value: next, ...(lease === undefined ? {} : { lease }) };
       if (areSame(next, value) && lease === found.lease) return { ...entry, version };
       const condition = { ...left(), ifVersion: value === null ? null : version };
+      const sentMs = runtime.nowMs();
       try {
         const written = await (next === null ? remove(key, condition) : put(key, next, { ...condition, lease }));
         return { ...entry, version: written.version };
       } catch (error) {
         if (!(error instanceof NothingHappened) || error.code !== "preconditionFailed") throw error;
         if (attempt >= maxAttempts || left().timeoutMs <= 0) throw attemptsExhausted(error, attempt);
+        // Most conflicts are between two writers, so the first retry is immediate.
+        if (attempt > 1) await runtime.sleep(runtime.random() * backoffMs(attempt, runtime.nowMs() - sentMs, left().timeoutMs), [signal]);
         const { current, version: now } = error.details as { current: WireBytes | null; version: number };
         found = await withLease(readKey, key, { value: current, version: now }, left);
       }
     }
   };
+}
+
+/**
+ * Only one of the writers that read the same version succeeds, so without backoff N writers make N²/2 writes. The backoff is exponential in
+ * units of the last write's latency, which suits one datacenter as well as several regions. It leaves time for more attempts.
+ */
+function backoffMs(attempts: number, writeMs: number, leftMs: number): number {
+  return Math.min(Math.max(1, writeMs) * 2 ** attempts, backoffMsMax, leftMs / 10);
 }
 
 /** A failed condition returns the value and version, but not the lease. A local read has it if it finds the same version. */

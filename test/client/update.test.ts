@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fromWire, NothingHappened, type WireBytes } from "../../epoxy-client/src/client.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 import { startFront } from "./front.ts";
 
@@ -25,6 +26,17 @@ test("no client's change is lost, from an absent key on", async (t) => {
     );
     assert.deepEqual(await client.get(key), { key, value: "8", version: 8 });
   }
+});
+
+test("concurrent updates of one key back off, and all finish within the default timeout", async (t) => {
+  const slowly = (app) => app.addHook("onRequest", () => virtualClock.sleep(40));
+  const { urlOf } = await virtualDatacenters(t, {}, slowly);
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const change = t.mock.fn(plusOne);
+  await Promise.all(Array.from({ length: 40 }, () => client.update("n", change)));
+  assert.equal((await client.get("n"))?.value, "40");
+  // Without backoff, each write that succeeds fails all others: 820 writes.
+  assert.ok(change.mock.callCount() < 400, `${change.mock.callCount()} writes`);
 });
 
 test("it returns what the key holds then: the new value, none, or the unchanged one", async (t) => {
