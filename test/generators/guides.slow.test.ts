@@ -30,6 +30,14 @@ function injectFaults(proxies: readonly FaultyProxy[]): Promise<void> {
   });
 }
 
+/** Resolves when the program has sent this many more proposals, which are its attempts to clear the marker. */
+function nextProposals(proxies: readonly FaultyProxy[], count: number): Promise<void> {
+  let left = count;
+  return new Promise((resolve) => {
+    for (const proxy of proxies) proxy.beforeResponse = (request) => request.startsWith("POST /v1/proposals") && --left === 0 && resolve();
+  });
+}
+
 async function runGuide(t: TestContext, { page, language, command }: (typeof GUIDES)[number]): Promise<void> {
   const urls = await restoredCluster(t);
   const [first, second] = [await startFaultyProxy(t, urls[0]), await startFaultyProxy(t, urls[1])];
@@ -49,7 +57,14 @@ async function runGuide(t: TestContext, { page, language, command }: (typeof GUI
     const lock = <T>(work: (held: { token: number }) => Promise<T>) => client.lock("report", { ttlMs: 600_000 }, work);
     const { before, output } = await lock(async ({ token }) => {
       const running = run(command);
-      await Promise.race([renewed, running.then(() => assert.fail("the program did not wait for the lock"))]);
+      const waits = (until: Promise<void>) =>
+        Promise.race([until, running.then(() => assert.fail("the program did not wait for the lock"))]);
+      await waits(renewed);
+      // The lock becomes a semaphore with one holder. Its release then leaves the marker, as the death of that holder would.
+      const { lease } = await client.get("report", { mustExist: true });
+      const slot = { kind: "set", key: "report/.lock/slot/001", value: '{"owner":"other","limit":2}', lease } as const;
+      await client.txn({ checks: [], commands: [slot, { kind: "set", key: "report", value: "epoxy-semaphore:2" }] }, { mustApply: true });
+      await waits(nextProposals([first, second], 2));
       return { before: token, output: running };
     });
     const stdout = await output;
