@@ -9,7 +9,15 @@ import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
 
-type Handler = { readonly command: readonly string[]; readonly asJson: boolean; readonly after: string | undefined };
+type Handler = {
+  readonly command: readonly string[];
+  readonly asJson: boolean;
+  /** The position before the event that is being handled. Servers of the first release send none before their first event. */
+  handled(): string | undefined;
+};
+
+/** It has the handler's exit code, and its message has the positions to resume from. */
+export class HandlerFailed extends CommandError {}
 
 const PREFIX = "EPOXY_WATCH_";
 /** Linux limits one variable to 128 KiB, and other systems limit the whole environment. */
@@ -41,16 +49,15 @@ function isExecutable(path: string): boolean {
  * The next event is read only after the handler has exited. This backpressure leaves the backlog in the datacenter.
  *
  * @param stop ends the stream of events
- * @throws CommandError with the handler's exit code if it fails
+ * @throws HandlerFailed
  */
 export async function runHandler(
   events: AsyncIterable<WatchEvent | ProgressEvent>,
   stop: AbortController,
-  { command, asJson, after }: Handler,
+  { command, asJson, handled }: Handler,
 ): Promise<void> {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith(PREFIX)));
   let job: Job | undefined;
-  let handled = after;
   const forward = (name: NodeJS.Signals) => {
     stop.abort();
     job?.signal(name);
@@ -67,13 +74,12 @@ export async function runHandler(
       job = undefined;
       if (code !== exit.done) {
         const what = event.data === null ? "a gap" : `the ${event.event} of ${quote(event.data.key)}`;
-        const retry = handled === undefined ? "" : `, or with --after ${handled} to retry it`;
+        const retry = handled() === undefined ? "" : `, or with --after ${handled()} to retry it`;
         const message = `${command[0]} exited with ${code} on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
         // A command may exit with any code.
-        if (!stop.signal.aborted) throw new CommandError(message, code as ExitCode);
+        if (!stop.signal.aborted) throw new HandlerFailed(message, code as ExitCode);
         note(`epoxy: ${message}`);
       }
-      handled = event.id;
     }
   } finally {
     for (const name of FORWARDED) process.off(name, forward);

@@ -1,9 +1,10 @@
+import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort } from "../output.ts";
-import { checkHandler, runHandler } from "./watch-handler.ts";
+import { checkHandler, HandlerFailed, runHandler } from "./watch-handler.ts";
 
 type Options = {
   readonly after?: string;
@@ -38,13 +39,24 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     previous: options.previous,
     progress: options.progress === true,
   };
-  const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, signal: stop.signal });
-  if (command !== undefined) {
-    await runHandler(events, stop, { command, asJson, after: options.after });
-    return exit.done;
+  let handled = options.after;
+  const onPosition = (position: string) => {
+    handled = position;
+  };
+  const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, onPosition, signal: stop.signal });
+  try {
+    if (command !== undefined) await runHandler(events, stop, { command, asJson, handled: () => handled });
+    else {
+      process.once("SIGINT", abort).once("SIGTERM", abort);
+      await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
+    }
+  } catch (error) {
+    // The failure of a handler names its positions itself. A 400 may be about the given position.
+    const isExplained =
+      error instanceof HandlerFailed || (error instanceof RequestError && error.status === 400 && handled === options.after);
+    if (handled !== undefined && !isExplained) note(`epoxy: the watch has ended. Resume with --after ${handled} to miss no change`);
+    throw error;
   }
-  process.once("SIGINT", abort).once("SIGTERM", abort);
-  await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
   return exit.done;
 });
 

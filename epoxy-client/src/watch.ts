@@ -27,6 +27,11 @@ export type WatchOptions = {
   readonly after?: string | undefined;
   /** Starts with an event `gap` as soon as the stream is open. A list after that event and this watch miss no change together. */
   readonly gapFirst?: boolean | undefined;
+  /**
+   * Called with each position that `after` can resume from without missing an event that the loop has not finished with: when the stream
+   * opens, when the loop asks for the next event, and every few seconds while nothing changes. If it throws, the watch ends with that error.
+   */
+  readonly onPosition?: ((position: string) => void) | undefined;
   readonly signal?: AbortSignal | undefined;
   /** How long to wait until the stream is open. Default: until an endpoint has failed after the client's `timeoutMs`. */
   readonly timeoutMs?: number | undefined;
@@ -39,6 +44,7 @@ export const watchNames: Names<WatchOptions> = {
   progress: true,
   after: true,
   gapFirst: true,
+  onPosition: true,
   signal: true,
   timeoutMs: true,
 };
@@ -76,13 +82,16 @@ async function* watchAll(transport: Transport, options: WatchOptions): AsyncGene
   if (signals.some(({ aborted }) => aborted)) return;
   const cancels = signals.map((signal) => onAbort(signal, () => over.abort()));
   try {
-    yield* follow(transport, options, over.signal);
+    for await (const event of follow(transport, options, over.signal)) {
+      if (event.event !== "position") yield event as WatchEvent | ProgressEvent;
+      if (event.id !== "") options.onPosition?.(event.id);
+    }
   } finally {
     for (const cancel of cancels) cancel();
   }
 }
 
-async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<WatchEvent | ProgressEvent> {
+async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { endpoints, maxAttempts, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
   const { after, gapFirst } = options;
@@ -108,7 +117,7 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
         if (event.id !== position || runtime.nowMs() - requestedMs > reopenMs) failures = 0;
         if (event.id !== "") position = event.id;
         if (event.event === "cut") break;
-        if (event.event !== "position") yield event as WatchEvent | ProgressEvent;
+        yield event;
       }
     } catch (error) {
       if (signal.aborted) return;

@@ -62,6 +62,12 @@ test("the handler gets each event as data, in order, and its failure ends the wa
   assert.match(stderr, /may be missing.*\n.*exited with 7 on the delete of "e".*--after s:0-5 to skip.*--after s:0-4 to retry/);
 });
 
+test("a handler that fails on the first event can retry it from the opening position", async (t) => {
+  const { code, stderr } = await watch(t, [{ event: "position", data: {} }, change("a", "1")], ["", "--", "false"]);
+  assert.equal(code, 1);
+  assert.match(stderr, /^epoxy: false exited with 1 .*--after s:0-2 to skip this event, or with --after s:0-1 to retry it\n$/);
+});
+
 test("--json passes the whole event; SIGTERM reaches the handler, which is awaited, and no other starts", async (t) => {
   const script = "trap 'echo cleaned; exit' TERM; cat; echo ready; while :; do sleep 1; done";
   const { code, stdout } = await watch(t, [change("a", "1"), change("b", "2")], ["--json", "--", "sh", "-c", script], "SIGTERM");
