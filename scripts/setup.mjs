@@ -2,7 +2,8 @@
  * `npm run setup`: installs what a checkout needs: npm packages, Redis, the Temporal CLI and the build. It can be repeated.
  *   --no-build     does not build dist/
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
- *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Helm, Compose, and with apt-get Chromium, nginx and Apache
+ *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni, Helm, Compose, and with apt-get
+ *                  Chromium, nginx and Apache
  */
 import { constants } from "node:os";
 import { join } from "node:path";
@@ -11,7 +12,7 @@ import { distIsCurrent } from "./build.mjs";
 import { readOptions } from "./options.mjs";
 import { installPrograms } from "./setup/install-programs.mjs";
 import { installPackages } from "./setup/packages.mjs";
-import { compose, helm, pgBouncer, postgres, redis, temporal } from "./setup/programs.mjs";
+import { compose, helm, patroni, pgBouncer, postgres, redis, temporal } from "./setup/programs.mjs";
 import { createProgress } from "./setup/progress.mjs";
 import { messageOf, root, run } from "./setup/run.mjs";
 import { installTestTools } from "./setup/test-tools.mjs";
@@ -23,7 +24,7 @@ import { isNodeTooOld, nodeWanted } from "./tools.mjs";
  */
 
 /** The tests that need one of these are skipped without it. */
-const optionalPrograms = [pgBouncer, helm, compose];
+const optionalPrograms = [pgBouncer, patroni, helm, compose];
 
 /**
  * Sets up, with progress on standard error. If something cannot be had, it prints one message and ends the process.
@@ -140,7 +141,7 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
   const stores = (options.store ?? "redis").split(",");
   if (stores.some((store) => store !== "redis" && store !== "postgres")) fail("--store must be redis, postgres or redis,postgres", 2);
   const searches = await setup({ withBuild: options["no-build"] !== true, withTestTools: options["test-tools"] === true, stores });
-  for (const { program } of searches.filter(({ program, path }) => optionalPrograms.includes(program) && path === null))
-    console.error(`${program.title} is missing, so its tests are skipped. ${program.how}`);
+  for (const { program, failures } of searches.filter(({ program, path }) => optionalPrograms.includes(program) && path === null))
+    console.error(describe({ what: `${program.title} is missing, so its tests are skipped.`, how: program.how, causes: failures }));
   console.log(`Epoxy is set up, with ${searches.flatMap(({ path }) => path ?? []).join(" and ")}.`);
 }

@@ -194,6 +194,11 @@ export function findPgBouncer() {
   return onPath("pgbouncer") ?? onPath("pgbouncer", "/usr/sbin:/usr/local/sbin");
 }
 
+/** The Patroni that the set-up has installed, or null. One on PATH may lack the Raft support that the tests use. */
+export function findPatroni() {
+  return onPath("patroni", join(postgresCacheFolder(), "bin"));
+}
+
 /** @param {string} folder */
 function namesIn(folder) {
   try {

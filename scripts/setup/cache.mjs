@@ -19,6 +19,21 @@ export function newFolder(name, cache = cacheFolder()) {
 }
 
 /**
+ * The same in a cache that other users must be able to enter, which root's umask may prevent.
+ *
+ * @param {string} name
+ * @param {string} cache
+ */
+export function newSharedFolder(name, cache) {
+  const umask = process.umask(0o022);
+  try {
+    return newFolder(name, cache);
+  } finally {
+    process.umask(umask);
+  }
+}
+
+/**
  * Does some work in a folder that is removed afterwards.
  *
  * @template T

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isRoot, onPath } from "../tools.mjs";
-import { newFolder, publishLink, withScratchFolder } from "./cache.mjs";
+import { newFolder, newSharedFolder, publishLink, withScratchFolder } from "./cache.mjs";
 import { run } from "./run.mjs";
 
 /** @typedef {{ manager: string, folder: string, scratch: string, packages: readonly string[] }} Installation */
@@ -26,14 +26,7 @@ export function findCondaManager() {
 export async function installFromConda(job, manager, programs) {
   const cache = programs[0]?.cache?.();
   const isShared = cache !== undefined && isRoot();
-  // Root's umask may keep other users out.
-  const umask = isShared ? process.umask(0o022) : null;
-  let folder;
-  try {
-    folder = newFolder("conda", cache);
-  } finally {
-    if (umask !== null) process.umask(umask);
-  }
+  const folder = isShared ? newSharedFolder("conda", cache) : newFolder("conda", cache);
   const packages = programs.flatMap(({ conda }) => conda ?? []);
   const installed = programs.flatMap(({ files, versionArgument = "--version" }) =>
     files.map((file) => ({ path: join(prefixIn(folder), "bin", file), versionArgument })),

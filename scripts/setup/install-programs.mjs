@@ -1,8 +1,9 @@
-// Tries the sources of the programs in order: PATH, the cache, the official download, conda-forge, and the system's package manager or Go.
+// Tries the sources of the programs in order: PATH, the cache, the official download, conda-forge, and PyPI, the system's package manager or Go.
 import { onPath } from "../tools.mjs";
 import { condaManagers, findCondaManager, installFromConda } from "./conda.mjs";
 import { installFromDownload } from "./download.mjs";
 import { buildWithGo } from "./go.mjs";
+import { installFromPyPi } from "./pypi.mjs";
 import { messageOf, run } from "./run.mjs";
 import { installPostgresWithApt, installWithApt, installWithBrew } from "./system.mjs";
 
@@ -115,8 +116,10 @@ async function fromConda(job, searches) {
  * @param {Search} search
  */
 async function fromSystem(job, search) {
-  const { title, brew, apt, go } = search.program;
-  if (process.platform === "darwin" && onPath("brew") !== null) await attempt(job, [search], "brew", () => installWithBrew(job, brew));
+  const { title, pypi, brew, apt, go } = search.program;
+  if (pypi !== undefined) await attempt(job, [search], "PyPI", () => installFromPyPi(job, search.program));
+  else if (brew !== undefined && process.platform === "darwin" && onPath("brew") !== null)
+    await attempt(job, [search], "brew", () => installWithBrew(job, brew));
   else if (apt === "postgresql") await attempt(job, [search], "apt-get", () => installPostgresWithApt(job));
   else if (apt !== undefined) await attempt(job, [search], "apt-get", () => installWithApt(job, [apt]));
   if (search.path === null && go !== undefined) await attempt(job, [search], "Go", () => buildWithGo(job, title, go));

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import {
   composeCandidates,
+  findPatroni,
   findPgBouncer,
   helmCandidates,
   isComposeSupported,
@@ -37,7 +38,8 @@ import {
  * @property {string} [versionArgument] what makes it print its version, if not `--version`
  * @property {Archive | null} archive the official download for this platform
  * @property {string} [conda] its package on conda-forge
- * @property {string} brew its Homebrew formula
+ * @property {readonly string[]} [pypi] its packages on PyPI
+ * @property {string} [brew] its Homebrew formula
  * @property {string} [apt] its Debian package
  * @property {string} [go] its Go package
  * @property {() => string} [cache] the folder that it is installed in, for a program that root runs as another user
@@ -112,6 +114,23 @@ export const pgBouncer = {
   archive: null,
   brew: "pgbouncer",
   apt: "pgbouncer",
+};
+
+/**
+ * Only tests need it. With its built-in Raft, it needs no etcd.
+ *
+ * @type {Program}
+ */
+export const patroni = {
+  title: "Patroni",
+  files: ["patroni"],
+  wanted: "4",
+  how: "The set-up installs it from PyPI, with python3 and its module venv (python3-venv on Debian).",
+  candidates: () => [findPatroni()].filter((path) => path !== null),
+  isSupported: () => true,
+  archive: null,
+  pypi: ["patroni[raft,psycopg3]==4.1.5"],
+  cache: postgresCacheFolder,
 };
 
 /**
