@@ -54,11 +54,26 @@ export function registerClusterCommands(program: Command): void {
         "\nExamples:\n  epoxy restore epoxy.backup --store redis://127.0.0.1:6379\n  gzip -dc epoxy.backup.gz | epoxy restore - --store postgres://epoxy@127.0.0.1:5432/epoxy",
     )
     .action(async (file, options) => (await import("./restore.ts")).restore(file, options));
+  registerAcceptTimeline(program);
   program
     .command("completion <shell>")
     .description("print the script with which bash, zsh or fish completes epoxy's commands and options")
     .addHelpText("after", "\nExamples:\n  source <(epoxy completion bash)\n  epoxy completion fish > ~/.config/fish/completions/epoxy.fish")
     .action(async (...all) => (await import("./completion.ts")).completion(...(all as unknown as [string, object, Command])));
+}
+
+function registerAcceptTimeline(program: Command): void {
+  program
+    .command("accept-timeline")
+    .description("let a replica continue on a PostgreSQL that has a new timeline, but has lost no commit")
+    .option("--store <url>", "this datacenter's PostgreSQL (or EPOXY_STORE)")
+    .option("--json", "print JSON")
+    .addHelpText(
+      "after",
+      "\nUse it after a restart under Patroni, a planned switchover or pg_upgrade. Never use it after a point-in-time\nrecovery or a failover to an asynchronous standby: the other voters cannot detect every loss.\n" +
+        "\nExample:\n  epoxy accept-timeline --store postgres://epoxy@127.0.0.1:5432/epoxy",
+    )
+    .action(async (options) => (await import("./accept-timeline.ts")).acceptTimeline(options));
 }
 
 function registerInit(program: Command): void {

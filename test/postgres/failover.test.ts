@@ -66,7 +66,7 @@ async function synchronousFailover(t: Test, startAddress: StartAddress): Promise
   };
   const [busy, alsoBusy, reader, writer] = [await open(), await open(), await open(), await open()];
   // With the key in its cache, this process's first request after the failover is a commit.
-  await writer.store.transact(increment("n"));
+  await retried(() => writer.store.transact(increment("n")));
   const load = startLoad(t, [busy.store, alsoBusy.store]);
   await load.progress();
   await load.progress();

@@ -23,7 +23,8 @@ export type Load = {
 /** A client increments its own keys together, one transaction at a time. So it knows the range that their version must be in. */
 type Client = { readonly keys: readonly Key[]; acknowledged: number; least: number; most: number; inDoubt: number };
 
-export function startLoad(t: Test, stores: readonly DatabaseStore[]): Load {
+/** @param pauseMs after each write of a client, to leave CPU for other programs */
+export function startLoad(t: Test, stores: readonly DatabaseStore[], { pauseMs = 0 } = {}): Load {
   const clients: Client[] = [];
   const failures: unknown[] = [];
   let isOver = false;
@@ -32,7 +33,10 @@ export function startLoad(t: Test, stores: readonly DatabaseStore[]): Load {
       const keys = Array.from({ length: keysPerClient }, (_, i) => `client ${clients.length} key ${i}` as Key);
       const client = { keys, acknowledged: 0, least: 0, most: 0, inDoubt: 0 };
       clients.push(client);
-      while (!isOver && failures.length === 0) await write(store, client).catch((error) => failures.push(error));
+      while (!isOver && failures.length === 0) {
+        await write(store, client).catch((error) => failures.push(error));
+        if (pauseMs > 0) await sleep(pauseMs);
+      }
     }),
   );
   t.after(() => {

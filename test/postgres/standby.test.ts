@@ -39,7 +39,9 @@ async function setUp(t: Test) {
   t.after(() => standby.link.heal());
   const open = (name: string) => openStore(t, withParameters(url, { application_name: name }));
   const [writer, reader, checker] = [await open("writer"), await open("reader"), await open("checker")];
-  await writer.transact(increment("n"));
+  // Until the checkpointer has reloaded the setting, commits are refused.
+  await retried(() => writer.transact(increment("n")));
+  for (const store of [reader, checker]) await store.checkDurability();
   for (const store of [reader, checker]) assert.equal(await store.transact((tx) => tx.get("value", "n")?.version), 1);
   const counterAt = async ({ url }: TestPostgres) => Number(await sqlValue(url, `SELECT counter FROM ${schema}.head`));
   return { url, open, writer, reader, checker, counterAt };
@@ -51,6 +53,9 @@ async function assertWaits(name: string, call: string, request: { readonly isSet
   await until(`${name} waits in ${call}`, async () => request.isSettled || (await sql(primary.adminUrl, text, [name, call])).length > 0);
   assert.equal(request.isSettled, false, `${name} got a response without the standby`);
 }
+
+/** A session starts with a probe of the wait, unless another backend waits already. */
+const NEW_SESSION = "pg_logical_emit_message|attach_1";
 
 const interruptions = {
   "its wait is cancelled": () => sql(primary.adminUrl, "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"),
@@ -64,14 +69,14 @@ for (const [name, interrupt] of Object.entries(interruptions))
     const write = watch(writer.transact(increment("n")));
     await assertWaits("writer", "commit_1", write);
     await interrupt();
-    await assertWaits("writer", "attach_1", write);
+    await assertWaits("writer", NEW_SESSION, write);
     assert.equal(await counterAt(primary), 2, "the commit is visible on the primary");
 
     const read = watch(retried(() => versionOf(reader)));
     const check = watch(retried(() => checker.transact((tx) => tx.get("value", "n")?.version)));
     const start = watch(open("starter").then((store) => retried(() => versionOf(store))));
     for (const [who, request] of Object.entries({ reader: read, checker: check, starter: start }))
-      await assertWaits(who, "confirm_1|attach_1", request);
+      await assertWaits(who, `confirm_1|${NEW_SESSION}`, request);
     assert.equal(write.isSettled, false);
 
     standby.link.heal();

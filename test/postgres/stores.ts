@@ -24,9 +24,10 @@ const rejoin = "this datacenter must join again with an empty schema";
 export const refusals = {
   standby: /is a standby: give the address of the primary/,
   rolledBack: new RegExp(`holds less than it has acknowledged, because it was restored to an older state.*: ${rejoin}`),
-  promoted: new RegExp(`is a promoted standby.*may lack acknowledged commits.*failover.*: ${rejoin}`),
+  promoted: new RegExp(`is a promoted standby.*may lack acknowledged commits.*failover.*: .*run epoxy accept-timeline.*${rejoin}`),
   replaced: new RegExp(`no longer has this replica's schema, because it was dropped.*: ${rejoin}`),
   nodeOutOfStep: new RegExp(`has a Citus data node that is out of step.*restored to an older state.*: ${rejoin}`),
+  noWait: /does not wait for the standby in synchronous_standby_names yet.*: wait until its checkpointer has reloaded/,
   noStandby: /has no synchronous standby although failover is synchronous.*: attach a standby and set synchronous_standby_names/,
 };
 

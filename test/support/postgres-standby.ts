@@ -46,8 +46,6 @@ export async function startStandby(primary: TestPostgres, settings: PostgresSett
       const state = () =>
         sql(primary.adminUrl, "SELECT FROM pg_stat_replication WHERE application_name = $1 AND sync_state = 'sync'", [name]);
       await until(`${name} is synchronous`, async () => (await state()).length > 0);
-      // Commits wait only once the checkpointer has reloaded the setting too, which it does before a checkpoint.
-      await sql(primary.adminUrl, "CHECKPOINT");
     },
     async promote() {
       if ((await sqlValue(server.adminUrl, "SELECT pg_promote(true, 600)")) !== true)

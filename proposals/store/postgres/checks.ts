@@ -2,7 +2,8 @@
 import type { StoreWarning } from "../database.ts";
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
-import { REFUSALS, Refusal } from "./errors.ts";
+import { codeOf, REFUSALS, Refusal } from "./errors.ts";
+import { onEveryNode } from "./nodes.ts";
 import { unsafeSettings } from "./settings.ts";
 import type { Failover } from "./url.ts";
 
@@ -28,6 +29,18 @@ export async function readHead(query: Query, { s, serverId: id }: Dialect): Prom
 
 /** It changes with each promotion of a standby, and with each recovery to a point in time. */
 const TIMELINE = "SELECT substring(pg_walfile_name(pg_current_wal_lsn()) FROM 1 FOR 8)";
+/** An SQLSTATE other than those of transient errors: a lost connection, a rollback, a lack of resources, a cancellation or shutdown. */
+const PERMANENT_ERROR = /^(?!08|40|53|57)(\d[\dA-Z]|XX)[\dA-Z]{3}$/;
+
+export async function readTimelines(query: Query, dialect: Dialect): Promise<Timelines> {
+  const found = dialect.isNative ? await onEveryNode(query, dialect, TIMELINE) : [];
+  return Object.fromEntries(found.map(({ group, result }) => [group, result]));
+}
+
+/** The groups whose timeline differs from the stored one. */
+export function promotedGroups(head: Head, timelines: Timelines): string[] {
+  return Object.keys(timelines).filter((group) => (head.timelines[group] ?? timelines[group]) !== timelines[group]);
+}
 
 /**
  * Returns the present timelines. A promotion is accepted only if the failover setting was stored before it, because only then did every
@@ -36,11 +49,20 @@ const TIMELINE = "SELECT substring(pg_walfile_name(pg_current_wal_lsn()) FROM 1 
  * @throws Refusal
  */
 export async function checkTimelines(query: Query, dialect: Dialect, head: Head, failover: Failover | null): Promise<Timelines> {
-  if (!dialect.isNative) return {};
-  const found = await onEveryNode(query, dialect, TIMELINE);
-  const isPromoted = found.some(({ group, result }) => (head.timelines[group] ?? result) !== result);
-  if (isPromoted && (failover === null || head.failover === null)) throw new Refusal(REFUSALS.promoted);
-  return Object.fromEntries(found.map(({ group, result }) => [group, result]));
+  const hasNone = Object.keys(head.timelines).length === 0;
+  // A service that replicates in its storage, such as Aurora, may refuse the query. Repeating it would only fill the server's log.
+  if (failover === "storage" && head.failover === "storage" && hasNone) return {};
+  const timelines = await readTimelines(query, dialect).catch((error: unknown) => {
+    if (!PERMANENT_ERROR.test(codeOf(error))) throw error;
+    // No timeline would be refused.
+    if (failover === "storage" && (head.failover !== null || hasNone)) return {};
+    throw new Refusal({
+      what: `does not report its timeline (${(error as Error).message})`,
+      fix: "let the user execute pg_current_wal_lsn() and pg_walfile_name(), or, if the storage below PostgreSQL replicates each write, set failover to storage before the first start",
+    });
+  });
+  if (promotedGroups(head, timelines).length > 0 && (failover === null || head.failover === null)) throw new Refusal(REFUSALS.promoted);
+  return timelines;
 }
 
 /** Reads from every shard. @throws Error if a Citus data node is out of step with the coordinator */
@@ -57,6 +79,12 @@ export async function checkDurability(query: Query, dialect: Dialect, needsStand
     what: `has an unlogged table in the schema ${dialect.s}, which a crash would empty`,
     fix: "run ALTER TABLE … SET LOGGED",
   });
+  if (needsStandby)
+    hazards.push({
+      condition: "current_setting('max_wal_senders') = '0'",
+      what: "has max_wal_senders = 0, so no commit waits for a standby although failover is synchronous",
+      fix: "raise max_wal_senders and restart it",
+    });
   if (dialect.engine === "citus")
     hazards.push(
       {
@@ -74,22 +102,6 @@ export async function checkDurability(query: Query, dialect: Dialect, needsStand
   return (await onEveryNode(query, dialect, flags)).flatMap(({ name, result }) =>
     hazards.filter((_, i) => result[i] === "1").map(({ what, fix }) => `${name} ${what}: ${fix}.`),
   );
-}
-
-type NodeResult = { readonly group: string; readonly name: string; readonly result: string };
-
-/** Runs a query with a single text result on the server, and on each Citus data node. */
-async function onEveryNode(query: Query, { engine }: Dialect, text: string): Promise<NodeResult[]> {
-  const results = [{ group: "0", name: "PostgreSQL", result: `${(await query(text))[0]?.[0]}` }];
-  if (engine !== "citus") return results;
-  const nodes = `SELECT groupid, nodename, nodeport, success, result FROM run_command_on_workers($1)
-    JOIN pg_dist_node USING (nodename, nodeport) ORDER BY groupid`;
-  for (const [group, host, port, isDone, result] of await query(nodes, [text])) {
-    if (isDone !== true)
-      throw new Refusal({ what: `cannot use its Citus data node ${host}:${port} (${result})`, fix: "start that node as a primary" });
-    results.push({ group: `${group}`, name: `The Citus data node ${host}:${port}`, result: `${result}` });
-  }
-  return results;
 }
 
 /** The oldest snapshot: its age in transactions, and who holds it with the way to release it. */
@@ -128,11 +140,32 @@ export async function checkWarnings(query: Query, dialect: Dialect, { snapshot, 
     texts.push(
       `PostgreSQL has failover ${head.failover ?? "unset"} from the process that started last, but it is ${failover ?? "unset"} here: give every server and worker of the datacenter the same setting, and restart them.`,
     );
+  if (failover === "synchronous" && dialect.isNative) {
+    const [[version] = []] = await query("SELECT current_setting('server_version_num')");
+    texts.push(...oldReleaseWarnings(Number(version)));
+  }
   if (dialect.engine === "citus" && !(await mayRecoverTransactions(query)))
     texts.push(
       "PostgreSQL does not let this user recover Citus transactions, so a fault can block the store for a minute: run GRANT EXECUTE ON FUNCTION recover_prepared_transactions() TO the user.",
     );
   return texts.map((text) => ({ text, blocksLeases: false }));
+}
+
+/** By major version, the first minor release whose commits wait for the standby from the moment that the server starts. */
+const MINOR_MIN: Readonly<Record<number, number>> = { 15: 13, 16: 9, 17: 5 };
+
+/**
+ * A new session verifies the wait on any release. But a session can outlast a restart: behind a pooler, or that of a Citus data node.
+ *
+ * @param version `server_version_num`
+ */
+export function oldReleaseWarnings(version: number): string[] {
+  const [major, minor] = [Math.floor(version / 10_000), version % 10_000];
+  const wanted = MINOR_MIN[major] ?? 0;
+  if (minor >= wanted) return [];
+  return [
+    `PostgreSQL ${major}.${minor} can skip the wait for its synchronous standby just after a restart: upgrade to ${major}.${wanted} or newer.`,
+  ];
 }
 
 export async function mayRecoverTransactions(query: Query): Promise<boolean> {

@@ -24,8 +24,8 @@ export const REFUSALS = {
   },
   replaced: { what: "no longer has this replica's schema, because it was dropped or the address leads to another database", fix: REJOIN },
   promoted: {
-    what: "is a promoted standby or was recovered to a point in time, so it may lack acknowledged commits (the setting failover permits this only if it was set before)",
-    fix: REJOIN,
+    what: "is a promoted standby or has a new timeline for another reason, so it may lack acknowledged commits (the setting failover permits this only if it was set before)",
+    fix: `if no commit was lost, as after a restart under Patroni or pg_upgrade, run epoxy accept-timeline; otherwise ${REJOIN}`,
   },
   nodeOutOfStep: {
     what: "has a Citus data node that is out of step with the coordinator, because one of them was restored to an older state or a standby that lacked commits was promoted",
@@ -66,6 +66,7 @@ const KNOWN: readonly (readonly [RegExp, what: string, fix: string])[] = [
     "correct them in its URL, or in EPOXY_STORE_PASSWORD or its file",
   ],
   [/^3D000|no such database/, "has no database of that name", "create it, or correct the URL"],
+  [/^42501 .*function/, "does not let its user execute a function that a replica needs", "run GRANT EXECUTE on that function"],
   [/^42501/, "does not grant its user what a replica needs", NOT_OWNER_FIX],
   [
     /^53300|no more connections/,

@@ -4,6 +4,7 @@ import type { Connection } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { REFUSALS, Refusal } from "./errors.ts";
 import { checkVersion, createSchema, probe } from "./schema.ts";
+import type { StandbyWait } from "./standby-wait.ts";
 import type { PostgresAddress } from "./url.ts";
 
 /** What a process knows of its database, across sessions. A database that contradicts it has lost commits. */
@@ -34,11 +35,16 @@ export type Handshake = {
   readonly last: { readonly batch: number; readonly outcome: string | null } | null;
 };
 
-type Connections = { readonly writer: Connection; readonly reader: Connection; openAnother(): Promise<Connection> };
+type Connections = {
+  readonly writer: Connection;
+  readonly reader: Connection;
+  readonly standbyWait: StandbyWait;
+  openAnother(): Promise<Connection>;
+};
 
 /** @throws Refusal, or the error of a query */
 export async function shakeHands(
-  { writer, reader, openAnother }: Connections,
+  { writer, reader, standbyWait, openAnother }: Connections,
   address: PostgresAddress,
   history: History,
 ): Promise<Handshake> {
@@ -60,10 +66,12 @@ export async function shakeHands(
   if (dialect.engine === "citus" && (await mayRecoverTransactions(query))) await query("SELECT recover_prepared_transactions()");
   await checkDataNodes(query, dialect);
   const stored = isFirst && history.setsFailover ? address.failover : head.failover;
-  const problems = await checkDurability(query, dialect, address.failover === "synchronous" || stored === "synchronous");
+  const needsStandby = address.failover === "synchronous" || stored === "synchronous";
+  const problems = await checkDurability(query, dialect, needsStandby);
+  if (needsStandby && problems.length === 0) problems.push(...(await standbyWait.check(dialect, head.serverId)));
 
   const number = ++history.session;
-  const [[verdict, counter, pruned, session, batch, outcome] = []] = await writer.write(
+  const [[verdict, counter, pruned, session, batch, outcome] = []] = await standbyWait.commit(
     `SELECT * FROM ${dialect.s}.attach_1($1, $2, $3, $4, $5, $6)`,
     [history.processId, number, head.serverId, isFirst, stored, JSON.stringify(timelines)],
   );

@@ -1,8 +1,10 @@
-/** Inspects a PostgreSQL without opening a store on it, for `epoxy doctor`, `epoxy dev` and benchmarks. */
+/** Inspects a PostgreSQL without opening a store on it, for `epoxy doctor`, `epoxy accept-timeline`, `epoxy dev` and benchmarks. */
+import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Inspector } from "../database.ts";
+import { acceptTimelines, type TimelineChange } from "./accept-timeline.ts";
 import { checkDataNodes, checkDurability, checkTimelines, checkWarnings, findOldestSnapshot, readHead } from "./checks.ts";
-import { connect, type Query } from "./connection.ts";
-import { explain, NOT_OWNER_FIX, Refusal } from "./errors.ts";
+import { type Connection, connect, type Query } from "./connection.ts";
+import { describeError, explain, NOT_OWNER_FIX, Refusal } from "./errors.ts";
 import { checkVersion, type Probe, probe } from "./schema.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
 import { tableBytes } from "./usage.ts";
@@ -10,18 +12,24 @@ import { tableBytes } from "./usage.ts";
 export type PostgresInspector = Inspector & {
   /** Runs one statement. @throws Error if PostgreSQL is unreachable, times out or returns an error */
   query(text: string, values?: readonly unknown[]): Promise<unknown[][]>;
+  /** Accepts the present timelines. @throws EpoxyError notReady, with a message that follows "PostgreSQL at URL" */
+  acceptTimelines(): Promise<TimelineChange[]>;
 };
 
 /** @throws EpoxyError badRequest when the URL is not valid */
 export function inspectPostgres(url: string, timeoutMs = 5_000): PostgresInspector {
   const address = parsePostgresUrl(url);
-  const connected = async <T>(work: (query: Query) => Promise<T>): Promise<T> => {
+  const connected = async <T>(work: (query: Query, connection: Connection) => Promise<T>): Promise<T> => {
     const connection = await connect(address, { timeoutMs });
-    return work(connection.query).finally(connection.close);
+    return work(connection.query, connection).finally(connection.close);
   };
   const query: PostgresInspector["query"] = (text, values) => connected((run) => run(text, values) as Promise<unknown[][]>);
   return {
     query,
+    acceptTimelines: () =>
+      connected((_, connection) => acceptTimelines(connection, address.schema)).catch((cause: unknown) => {
+        throw new EpoxyError("notReady", describeError(cause), {}, { cause });
+      }),
     diagnose: () =>
       connected((run) => findProblems(run, address)).then(
         (problems) => ({ isUsable: true, problems }),

@@ -120,20 +120,26 @@ type Recheck = { readonly storeId: string | null; readonly timeoutMs: number };
 /** Settings can change while the server runs, and a Citus data node can fail over without ending the session. */
 async function recheck(session: Session, address: PostgresAddress, { storeId, timeoutMs }: Recheck): Promise<string[]> {
   const { failover } = address;
-  const { query, dialect } = session;
+  const { dialect } = session;
+  // The check must run even if no connection for scans can be opened.
+  const query = await session.query("SELECT 1").then(
+    () => session.query,
+    () => session.queryOnReader,
+  );
   try {
     const head = await readHead(query, dialect);
     if (head.storeId !== storeId) throw new Refusal(REFUSALS.replaced);
     const timelines = await checkTimelines(query, dialect, head, failover);
     if (head.serverId !== session.serverId || JSON.stringify(timelines) !== JSON.stringify(head.timelines))
       throw new Refusal({ what: "has restarted, failed over or changed its nodes", fix: "wait while this process checks it" });
-    const check = (run: Query) => checkDurability(run, dialect, failover === "synchronous" || head.failover === "synchronous");
+    const needsStandby = failover === "synchronous" || head.failover === "synchronous";
+    const check = (run: Query) => checkDurability(run, dialect, needsStandby);
     const problems = await check(query);
     // A correction by ALTER ROLE or ALTER DATABASE reaches only new connections.
     if (problems.length > 0) {
       const onNewConnection = connect(address, { timeoutMs }).then((fresh) => check(fresh.query).finally(fresh.close));
       if ((await onNewConnection.catch(() => problems)).length === 0) throw new Refusal(REFUSALS.settingsChanged);
-    }
+    } else if (needsStandby) problems.push(...(await session.checkStandbyWait(query)));
     session.problems = problems;
     return problems;
   } catch (error) {

@@ -7,7 +7,7 @@ import type { Dialect } from "./dialect.ts";
 import { type Handshake, type History, shakeHands } from "./handshake.ts";
 import { textOf } from "./layout.ts";
 import { HEAD_ROW } from "./read-functions.ts";
-import { HAS_STANDBY } from "./settings.ts";
+import { createStandbyWait, type StandbyWait } from "./standby-wait.ts";
 import type { PostgresAddress } from "./url.ts";
 
 /** A scan may read thousands of pages that are not cached. Creating the schema is slow on Citus. */
@@ -23,6 +23,8 @@ export type Call = () => readonly unknown[];
 export type Session = Omit<Handshake, "problems"> & {
   /** The result of the last durability check. */
   problems: readonly string[];
+  /** The last part of a durability check with `failover: synchronous`: a problem for each node on which commits do not wait for a standby. */
+  checkStandbyWait(query: Query): Promise<string[]>;
   /**
    * Calls one of the write functions with the session's identity, after all earlier writes have returned. The calls share one transaction,
    * which is rolled back at the first verdict other than `applied`. @returns the last response
@@ -33,6 +35,8 @@ export type Session = Omit<Handshake, "problems"> & {
   readonly scan: Read;
   /** A query on the connection for scans. */
   readonly query: Query;
+  /** A query on the connection for reads. It delays them, so it is only for a check that cannot use the connection for scans. */
+  readonly queryOnReader: Query;
   end(cause: unknown): void;
 };
 
@@ -56,37 +60,17 @@ export async function openSession(address: PostgresAddress, history: History, op
     return connection;
   };
   try {
-    const [plain, reader] = await Promise.all([open(end), open(end)]);
-    const writer = address.failover === "synchronous" ? checkingStandby(plain) : plain;
+    const [writer, reader] = await Promise.all([open(end), open(end)]);
+    const standbyWait = createStandbyWait(writer, reader.query);
     const openSlow = (onFailure: (cause: unknown) => void) => open(onFailure, SLOW_TIMEOUT_FACTOR * options.timeoutMs);
-    const handshake = await shakeHands({ writer, reader, openAnother: () => openSlow(end) }, address, history);
+    const handshake = await shakeHands({ writer, reader, standbyWait, openAnother: () => openSlow(end) }, address, history);
     if (isOver) throw new Error("the connection was closed");
-    session = createSession({ handshake, history, writer, reader, scanner: onDemand(openSlow, opened), end });
+    session = createSession({ handshake, history, writer, reader, standbyWait, scanner: onDemand(openSlow, opened), end });
     return session;
   } catch (error) {
     end(error);
     throw error;
   }
-}
-
-/**
- * When `synchronous_standby_names` is emptied, the commits that wait for the standby return without a warning. So a write fails, with an
- * unknown outcome, if the setting has become empty since the previous check. The checks are pipelined, and cost no round trip.
- */
-function checkingStandby(writer: Connection): Connection {
-  const hasStandby = async () => (await writer.query(`SELECT ${HAS_STANDBY}`))[0]?.[0];
-  let previous: unknown = null;
-  return {
-    ...writer,
-    async write(text, values) {
-      const [before, rows, after] = await Promise.all([previous ?? hasStandby(), writer.write(text, values), hasStandby()]);
-      // A write function that does not return `applied` has written nothing. COMMIT returns no row.
-      if (before === true && after !== true && (rows[0]?.[0] ?? "applied") === "applied")
-        throw new Error("synchronous_standby_names was emptied during a commit");
-      previous = after;
-      return rows;
-    },
-  };
 }
 
 /** Opens a connection at its first query, and again after it has failed. */
@@ -110,19 +94,24 @@ type Parts = {
   readonly history: History;
   readonly writer: Connection;
   readonly reader: Connection;
+  readonly standbyWait: StandbyWait;
   readonly scanner: Query;
   readonly end: Session["end"];
 };
 
 /** Runs calls of a write function in one transaction. @returns the last response */
-async function inTransaction(writer: Connection, calls: readonly Call[], run: (call: Call) => Promise<Row>): Promise<Row> {
+async function inTransaction(
+  { writer, standbyWait }: Parts,
+  calls: readonly Call[],
+  run: (send: Query, call: Call) => Promise<Row>,
+): Promise<Row> {
   await writer.query("BEGIN");
   // Otherwise a process that is paused or partitioned between two calls would keep `head` locked, and block the replica's other processes.
   await writer.query("SET LOCAL idle_in_transaction_session_timeout = '60s'");
   let row: Row = [];
   try {
     for (const call of calls) {
-      row = await run(call);
+      row = await run(writer.write, call);
       if (row[0] !== "applied") break;
     }
   } catch (error) {
@@ -130,7 +119,7 @@ async function inTransaction(writer: Connection, calls: readonly Call[], run: (c
     await writer.query("ROLLBACK").catch(() => undefined);
     throw error;
   }
-  await (row[0] === "applied" ? writer.write("COMMIT") : writer.query("ROLLBACK"));
+  await (row[0] === "applied" ? standbyWait.commit("COMMIT") : writer.query("ROLLBACK"));
   return row;
 }
 
@@ -138,7 +127,8 @@ function callText({ s }: Dialect, name: string, { length }: readonly unknown[]):
   return `SELECT * FROM ${s}.${name}(${Array.from({ length }, (_, i) => `$${i + 1}`).join()})`;
 }
 
-function createSession({ handshake, history, writer, reader, scanner, end }: Parts): Session {
+function createSession(parts: Parts): Session {
+  const { handshake, history, reader, standbyWait, scanner, end } = parts;
   const { dialect, number, serverId } = handshake;
   const texts = new Map<string, string>();
   const textOfCall = (name: string, values: readonly unknown[]): string => {
@@ -163,11 +153,13 @@ function createSession({ handshake, history, writer, reader, scanner, end }: Par
     return done;
   };
   const write = async (name: string, calls: readonly Call[]): Promise<Row> => {
-    const run = async (call: Call) => {
+    const run = async (send: Query, call: Call) => {
       const all = [history.processId, number, serverId, ...call()];
-      return (await writer.write(textOfCall(name, all), all))[0] ?? [];
+      return (await send(textOfCall(name, all), all))[0] ?? [];
     };
-    const row = await (calls.length === 1 ? run(calls[0] as Call) : withoutReads(() => inTransaction(writer, calls, run)));
+    const row = await (calls.length === 1
+      ? run(standbyWait.commit, calls[0] as Call)
+      : withoutReads(() => inTransaction(parts, calls, run)));
     if (row[0] === "applied") confirmed = Number(row[1]);
     return row;
   };
@@ -201,10 +193,13 @@ function createSession({ handshake, history, writer, reader, scanner, end }: Par
   };
   const session: Session = {
     ...handshake,
+    checkStandbyWait: async (query) =>
+      (await standbyWait.isVerified(query, dialect)) ? [] : inTurn(() => standbyWait.check(dialect, serverId)),
     write: (name, calls) => inTurn(() => write(name, calls)),
     read: readBy((text, values) => readsResume.then(() => reader.query(text, values)).catch(fail)),
     scan: readBy(scanner),
     query: scanner,
+    queryOnReader: (text, values) => readsResume.then(() => reader.query(text, values)),
     end,
   };
   return session;
