@@ -16,7 +16,8 @@ export function App(): JSX.Element | null {
     storeToken(next);
     setToken(next);
   };
-  if (error instanceof RequestError && error.status === 401) return <SignIn wasRefused={token !== null} onToken={changeToken} />;
+  if (error instanceof RequestError && error.status === 401)
+    return <SignIn error={error} hasToken={token !== null} onToken={changeToken} />;
   if (session !== undefined)
     return (
       <SessionContext.Provider value={session}>

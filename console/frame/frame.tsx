@@ -104,7 +104,7 @@ function SessionInfo({ session, onSignOut }: { readonly session: Session; readon
       )}
       <p>Access: {scopes.join(", ")}</p>
       <p>
-        <a href="docs">API reference</a>
+        <a href="docs/">API reference</a>
       </p>
       {onSignOut !== null && (
         <button type="button" class="small" onClick={onSignOut}>

@@ -1,8 +1,11 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { Notice } from "../ui/notice.tsx";
+import { ErrorNotice, isRefusedByProxy, Notice } from "../ui/notice.tsx";
 
-export function SignIn({ wasRefused, onToken }: { readonly wasRefused: boolean; onToken(token: string): void }): JSX.Element {
+/** `error`: the 401 that the last request got. `hasToken`: that request had a token. */
+type Props = { readonly error: unknown; readonly hasToken: boolean; onToken(token: string): void };
+
+export function SignIn({ error, hasToken, onToken }: Props): JSX.Element {
   const [text, setText] = useState("");
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -13,7 +16,11 @@ export function SignIn({ wasRefused, onToken }: { readonly wasRefused: boolean; 
     <main class="sign-in card">
       <h1>Epoxy</h1>
       <form onSubmit={submit}>
-        {wasRefused && <Notice tone="bad">This server does not know that token.</Notice>}
+        {isRefusedByProxy(error) ? (
+          <ErrorNotice error={error} />
+        ) : (
+          hasToken && <Notice tone="bad">This server does not know that token.</Notice>
+        )}
         <label class="field">
           Token
           <input type="password" autocomplete="off" required value={text} onInput={(event) => setText(event.currentTarget.value)} />

@@ -33,9 +33,16 @@ export function Badge({ tone, children }: { readonly tone: Tone; readonly childr
 export function messageOf(error: unknown): string {
   if (error instanceof NothingHappened && error.code === otherClusterCode)
     return "this server now belongs to another cluster, which may have been restored from a backup: reload the page to use it";
+  if (isRefusedByProxy(error))
+    return "a proxy in front of this server refused the request with status 401: reload the page to sign in to it. If it uses basic authentication, it cannot be combined with Epoxy's tokens, since both use the Authorization header";
   if (error instanceof NothingHappened && error.status === 401)
     return "this server no longer accepts this tab's token: reload the page to sign in again";
   return error instanceof Error ? error.message.replace(/\. If the server uses TLS.*$/, "") : String(error);
+}
+
+/** Epoxy's own 401 has its error code. */
+export function isRefusedByProxy(error: unknown): boolean {
+  return error instanceof NothingHappened && error.status === 401 && error.code !== "unauthenticated";
 }
 
 /** The server's messages are clauses. The first word keeps its case unless it is a plain word, since it may be a datacenter's name. */

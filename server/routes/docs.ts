@@ -21,8 +21,10 @@ export function addDocsRoutes(app: FastifyInstance): void {
 async function load(app: FastifyInstance): Promise<FastifyInstance> {
   const { default: swaggerUi } = await import("@fastify/swagger-ui");
   const page = fastify();
-  page.register(swagger, { mode: "static", specification: { document: app.swagger() as StaticDocumentSpec["document"] } });
-  page.register(swaggerUi, { routePrefix: "/docs" });
+  // All URLs are relative, so that they stay below a proxy's path prefix. The page loads this document from /docs/json.
+  const document = { ...app.swagger(), servers: [{ url: "..", description: "The datacenter that serves this page" }] };
+  page.register(swagger, { mode: "static", specification: { document: document as StaticDocumentSpec["document"] } });
+  page.register(swaggerUi, { routePrefix: "/docs", indexPrefix: "." });
   await page.ready();
   return page;
 }

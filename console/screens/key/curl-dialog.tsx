@@ -9,11 +9,17 @@ export function CurlDialog({ live, state, onClose }: { readonly live: LiveKey; r
   const { may } = useSession();
   const needsToken = storedToken() !== null;
   const version = state.value === null ? null : state.version;
-  const { read, write } = curlCommands({ apiUrl: API_URL, key: live.key, needsToken, version, lease: state.lease });
+  const { read, write, inBody } = curlCommands({ apiUrl: API_URL, key: live.key, needsToken, version, lease: state.lease });
   return (
     <Dialog title="Copy as curl" closeLabel="Close" onClose={onClose}>
       <Command name="read" title="Read the value" text={read} />
       {may("write", live.key) && <Command name="write" title="Write the file “value”, unless the key has changed" text={write} />}
+      {inBody && (
+        <p class="muted">
+          A proxy could change this key in a URL, so it is sent in the body. The responses are JSON, and a write that found the key changed
+          has <code>"ok":false</code>.
+        </p>
+      )}
       {needsToken && (
         <p class="muted">
           Set <code>EPOXY_TOKEN</code> to your token first.
