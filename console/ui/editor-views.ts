@@ -6,6 +6,7 @@ import { history, historyKeymap, standardKeymap } from "@codemirror/commands";
 import { json } from "@codemirror/lang-json";
 import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
 import { MergeView } from "@codemirror/merge";
+import { search, searchKeymap } from "@codemirror/search";
 import { EditorState, type Extension } from "@codemirror/state";
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
@@ -31,6 +32,23 @@ const theme = EditorView.theme({
   "&.cm-merge-b .cm-changedText": { background: "color-mix(in srgb, var(--good) 25%, transparent)" },
 });
 const editorSize = EditorView.theme({ "&": { maxHeight: "60vh" }, ".cm-content, .cm-gutter": { minHeight: "12rem" } });
+const searchTheme = EditorView.theme({
+  ".cm-panels": { color: "var(--text)", backgroundColor: "var(--surface-raised)", borderColor: "var(--border)" },
+  ".cm-textfield, .cm-button, .cm-button:active": {
+    color: "var(--text)",
+    background: "var(--surface)",
+    border: "1px solid var(--border-strong)",
+    borderRadius: "6px",
+    fontSize: "inherit",
+  },
+  ".cm-panel.cm-search [name=close]": { color: "var(--text)" },
+  // It selects all matches, and the editor has only one selection.
+  ".cm-button[name=select]": { display: "none" },
+  ".cm-searchMatch": { backgroundColor: "var(--warning-background)", outline: "1px solid var(--warning)" },
+  ".cm-searchMatch-selected": { backgroundColor: "var(--accent-background)", outline: "2px solid var(--accent)" },
+});
+/** Only the visible lines are in the page, so the browser's search would miss the others. */
+const searching = [search({ top: true }), keymap.of(searchKeymap), searchTheme];
 const colours = HighlightStyle.define([
   { tag: tags.propertyName, color: "var(--accent)" },
   { tag: tags.string, color: "var(--good)" },
@@ -60,6 +78,7 @@ export function createEditor(root: ShadowRoot, { label, text, isJson, lineBreak,
     basics({ label, text }, lineBreak),
     editorSize,
     history(),
+    searching,
     keymap.of([{ key: "Enter", run: insertLineBreak, shift: insertLineBreak }, ...standardKeymap, ...historyKeymap]),
     isJson ? [json(), syntaxHighlighting(colours)] : [],
     EditorView.clipboardInputFilter.of(withLineBreaks),

@@ -2,7 +2,7 @@ import "./changes.css";
 import type { JSX } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
-import { labelOf } from "../../core/bytes.ts";
+import { lineOf } from "../../core/bytes.ts";
 import { formatCount, plural } from "../../core/format.ts";
 import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
@@ -42,7 +42,7 @@ export function ChangesScreen({ route }: { readonly route: Route }): JSX.Element
 }
 
 function PrefixForm({ prefix, only }: Filter): JSX.Element {
-  const label = labelOf(prefix);
+  const label = lineOf(prefix);
   const [text, setText] = useState(label);
   useLayoutEffect(() => setText(label), [label]);
   const submit = (event: Event): void => {

@@ -1,6 +1,6 @@
 /** The latest events of a watch, bounded in number and in size. */
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
-import { labelOf } from "../../core/bytes.ts";
+import { lineOf } from "../../core/bytes.ts";
 
 export const ROWS_MAX = 200;
 /** The deleted values that are kept for undelete, in characters as the API sends them. */
@@ -64,8 +64,8 @@ function previewOf(value: WireBytes | null): string | null {
   if (value === null) return null;
   if (typeof value !== "string") {
     const base64 = value.base64.slice(0, PREVIEW_CHARACTERS / 2);
-    return labelOf({ base64 }) + (base64 === value.base64 ? "" : "…");
+    return lineOf({ base64 }) + (base64 === value.base64 ? "" : "…");
   }
   // Copied character by character, because a slice would keep the whole value in memory.
-  return labelOf(value.length <= PREVIEW_CHARACTERS ? value : [...value.slice(0, PREVIEW_CHARACTERS + 1)].join(""), PREVIEW_CHARACTERS);
+  return lineOf(value.length <= PREVIEW_CHARACTERS ? value : [...value.slice(0, PREVIEW_CHARACTERS + 1)].join(""), PREVIEW_CHARACTERS);
 }

@@ -5,6 +5,7 @@ import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { Dialog } from "../../ui/dialog.tsx";
+import { LeaseWarning } from "../../ui/lease-warning.tsx";
 import { ErrorNotice } from "../../ui/notice.tsx";
 import { Preview } from "./change-table.tsx";
 import type { ChangeRow } from "./feed.ts";
@@ -41,7 +42,7 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
       <pre>
         <Preview text={previous} />
       </pre>
-      <p class="muted">A lease is not restored. If the key had one, as a lock does, it will no longer expire.</p>
+      <LeaseWarning name={key} earlierLease="unknown" />
       <ErrorNotice error={error} />
     </Dialog>
   );

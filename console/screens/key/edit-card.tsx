@@ -48,6 +48,7 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
         <button type="button" onClick={draft.isEdited ? () => setDiscarding(true) : close}>
           Cancel
         </button>
+        <span class="muted">Ctrl+F or ⌘F in the editor searches the whole value.</span>
       </div>
       {reviewed !== null && (
         <WriteDialog live={live} base={base} value={reviewed} verb="Save" onClose={() => setReviewed(null)} onWritten={close} />

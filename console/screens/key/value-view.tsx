@@ -2,9 +2,11 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { labelOf } from "../../core/bytes.ts";
+import { lineOf } from "../../core/bytes.ts";
+import { copyText } from "../../core/clipboard.ts";
+import { saveFile } from "../../core/download.ts";
 import { Empty } from "../../ui/layout.tsx";
-import { formatJson, hexDump, JSON_TOKEN } from "./value-text.ts";
+import { formatJson, hexDump, JSON_TOKEN, lineBreakOf } from "./value-text.ts";
 
 export type Format = "json" | "text" | "hex";
 
@@ -20,9 +22,11 @@ export function formatsOf(value: WireBytes): readonly Format[] {
 
 export function ValueView({ value, format }: { readonly value: WireBytes; readonly format: Format }): JSX.Element {
   const [parts, setParts] = useState(1);
-  const whole = useMemo(() => {
-    if (format === "hex" || typeof value !== "string") return fromWire(value);
-    return (format === "json" ? formatJson(value) : null) ?? value;
+  const { whole, isCrlf } = useMemo(() => {
+    if (format === "hex" || typeof value !== "string") return { whole: fromWire(value), isCrlf: false };
+    const text = (format === "json" ? formatJson(value) : null) ?? value;
+    const isCrlf = lineBreakOf(text) === "\r\n";
+    return { whole: isCrlf ? text.replaceAll("\r\n", "\n") : text, isCrlf };
   }, [value, format]);
   const end = parts * PART[format];
   const content = useMemo(() => {
@@ -42,16 +46,46 @@ export function ValueView({ value, format }: { readonly value: WireBytes; readon
           <button type="button" class="small" onClick={() => setParts(2 * parts)}>
             Show more
           </button>
-          <span class="muted">The first {Math.floor((100 * end) / whole.length) || "<1"}% of the value is shown.</span>
+          <button type="button" class="small" onClick={() => setParts(Number.POSITIVE_INFINITY)}>
+            Show all
+          </button>
+          <span class="muted">
+            The first {Math.floor((100 * end) / whole.length) || "<1"}% of the value is shown. The browser searches only that part.
+          </span>
         </div>
       )}
+      <ExactValue value={value} note={isCrlf ? "Lines end with CRLF." : ""} />
     </>
+  );
+}
+
+/** A selection in the view has its escapes and its formatting. These buttons give the value itself. */
+function ExactValue({ value, note }: { readonly value: WireBytes; readonly note: string }): JSX.Element {
+  const [copied, setCopied] = useState<{ readonly value: string; readonly result: string } | null>(null);
+  const copy = async (text: string): Promise<void> =>
+    setCopied({ value: text, result: (await copyText(text)) ? "Copied" : "The browser refused to copy: download the value instead." });
+  // "Copy as curl" writes the file with this name.
+  const download = (): void => saveFile(new Blob([fromWire(value).slice()], { type: "application/octet-stream" }), "value");
+  return (
+    <div class="actions">
+      {/* A clipboard holds text, which ends at a NUL on some systems. */}
+      {typeof value === "string" && !value.includes("\0") && (
+        <button type="button" class="small" onClick={() => copy(value)}>
+          Copy value
+        </button>
+      )}
+      <button type="button" class="small" onClick={download}>
+        Download value
+      </button>
+      <span role="status">{copied?.value === value && copied.result}</span>
+      <span class="muted">{note}</span>
+    </div>
   );
 }
 
 /** Control characters become escapes, except for line breaks and tabs. */
 function visible(text: string): string {
-  return text.replace(/[^\n\t]+/g, (run) => labelOf(run));
+  return text.replace(/[^\n\t]+/g, (run) => lineOf(run));
 }
 
 function coloured(json: string): ComponentChildren[] {
@@ -69,5 +103,5 @@ function coloured(json: string): ComponentChildren[] {
 /** The beginning of a value in a table. */
 export function Preview({ value, valueBytes }: { readonly value: WireBytes | null; readonly valueBytes: number | null }): JSX.Element {
   if (value === null || valueBytes === 0) return <span class="muted">{value === null ? "No value" : "Empty"}</span>;
-  return <span class="bytes">{labelOf(value, 80)}</span>;
+  return <span class="bytes">{lineOf(value, 80)}</span>;
 }

@@ -7,6 +7,7 @@ import { labelOf } from "../../core/bytes.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { Diff } from "../../ui/editor.tsx";
+import { LeaseWarning } from "../../ui/lease-warning.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { KeyState, LiveKey } from "./use-key.ts";
 import { modeFor, toEditable } from "./value-text.ts";
@@ -25,7 +26,7 @@ type Props = {
 };
 
 export function WriteDialog({ live, value, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
-  const [{ base, isConflict }, setCondition] = useState({ base: given.base, isConflict: false });
+  const [{ base, isConflict, hadLease }, setCondition] = useState({ base: given.base, isConflict: false, hadLease: false });
   const { isBusy, error, run } = useAction();
   const isOpen = useRef(true);
   useLayoutEffect(() => {
@@ -38,7 +39,7 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
     // The user may have gone back and typed more, which `onWritten` would discard.
     if (!isOpen.current) return;
     if (current === null) onWritten();
-    else setCondition({ base: current, isConflict: true });
+    else setCondition({ base: current, isConflict: true, hadLease: hadLease || base.lease !== undefined });
   };
   // After a conflict the same button overwrites, so it must not keep the focus.
   const conflict = useRef<HTMLDivElement>(null);
@@ -67,6 +68,9 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
             so this request wrote nothing.
           </Notice>
         </div>
+      )}
+      {value !== null && base.lease === undefined && (
+        <LeaseWarning name={live.key} earlierLease={hadLease ? "ended" : verb === "Restore" ? "unknown" : "none"} />
       )}
       {value !== null && <Comparison base={base} value={value} valueLabel={valueLabel} />}
       {value === null && base.value !== null && (

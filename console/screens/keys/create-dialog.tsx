@@ -1,19 +1,20 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
-import { labelOf } from "../../core/bytes.ts";
+import { hasHiddenCharacters, labelOf, lineOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { KeyLink } from "../../ui/layout.tsx";
+import { LeaseWarning } from "../../ui/lease-warning.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const { client } = useSession();
   // A text field cannot hold every prefix.
-  const [key, setKey] = useState(labelOf(prefix) === prefix ? prefix : "");
+  const [key, setKey] = useState(lineOf(prefix) === prefix ? prefix : "");
   const [value, setValue] = useState("");
   const [sentKey, setSentKey] = useState("");
   const { isBusy, error, run } = useAction();
@@ -42,6 +43,12 @@ export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
         Value
         <textarea class="bytes" rows={8} spellcheck={false} value={value} onInput={(e) => setValue(e.currentTarget.value)} />
       </label>
+      {hasHiddenCharacters(key) && (
+        <Notice tone="warning">
+          The key has spaces or characters that are easy to overlook. They are part of its name: <span class="bytes">{labelOf(key)}</span>
+        </Notice>
+      )}
+      <LeaseWarning name={key} earlierLease="none" />
       {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
         <Notice tone="bad">
           <KeyLink name={sentKey} /> exists already, and was not changed. Open it to edit its value, or choose another name.

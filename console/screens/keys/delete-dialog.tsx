@@ -30,7 +30,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     return total;
   }, []);
   const name = labelOf(prefix);
-  const isConfirmed = typed === name && (count.data ?? 0) > 0;
+  const isConfirmed = (typed === name || typed === prefix) && (count.data ?? 0) > 0;
   const remove = async (): Promise<void> => {
     setDeleted(0);
     onDone(`Deleted ${plural(await session.client.deletePrefix(prefix, { signal: closed, progress: setDeleted }), "key")}.`);

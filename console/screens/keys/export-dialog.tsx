@@ -4,6 +4,7 @@ import type { ListResponse } from "../../../epoxy-client/src/client.ts";
 import { exportLines } from "../../../input/json-lines.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
+import { saveFile } from "../../core/download.ts";
 import { formatBytes, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
@@ -13,8 +14,6 @@ import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
 
 /** The browser holds the whole file until it is saved. */
 const EXPORT_BYTES_MAX = 256 * 1024 * 1024;
-/** The download must have begun before its URL is revoked, and no event says when it has. */
-const REVOKE_AFTER_MS = 60_000;
 
 export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const { client } = useSession();
@@ -36,7 +35,7 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
     }
     const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
-    save(new Blob(parts, { type: "application/jsonl" }), name);
+    saveFile(new Blob(parts, { type: "application/jsonl" }), name);
     onDone(`Exported ${plural(keys, "key")} to ${name}.`);
   };
   const submit = (
@@ -58,10 +57,4 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       <ErrorNotice error={error} />
     </Dialog>
   );
-}
-
-function save(file: Blob, name: string): void {
-  const href = URL.createObjectURL(file);
-  Object.assign(document.createElement("a"), { href, download: name }).click();
-  setTimeout(() => URL.revokeObjectURL(href), REVOKE_AFTER_MS);
 }

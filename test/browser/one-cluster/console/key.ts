@@ -228,7 +228,11 @@ describe("the past and the copies of a key in the console", { skip: noBrowser },
     await shown.sees("8082");
     await shown.press("Hex", "link");
     await shown.sees("38 30 38 32");
-    assert.deepEqual(await shown.page.$$eval("main button", (all) => all.map((each) => each.textContent)), ["Copy as curl"]);
+    assert.deepEqual(await shown.page.$$eval("main button", (all) => all.map((each) => each.textContent)), [
+      "Copy as curl",
+      "Copy value",
+      "Download value",
+    ]);
     await shown.press("Copy as curl");
     await shown.page.evaluate(
       `delete Navigator.prototype.clipboard; addEventListener("copy", () => (globalThis.copied = String(getSelection())))`,

@@ -163,8 +163,27 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.press("Import");
     await choose("consul.json.gz", content);
     await shown.find("checkbox", "Overwrite keys that exist").click();
+    await shown.sees("An overwritten key loses its lease");
     await shown.confirm("Import 2 keys", "Imported 2 keys.");
     assert.deepEqual(await values(), ["new", "new"]);
+  });
+
+  test("an import adds missing keys although the existing values exceed the results of one request", async (t) => {
+    const [{ apiUrl }] = (await servedCluster(t, { tokens: [] })).places;
+    const client = clientAt(t, apiUrl);
+    for (const key of numbered("tenant/", 4)) await client.put(key, "x".repeat(1024 * 1024));
+    const file = join(folderFor(t), "defaults.jsonl");
+    writeFileSync(
+      file,
+      numbered("tenant/", 6)
+        .map((key) => `${JSON.stringify({ key, value: "{}" })}\n`)
+        .join(""),
+    );
+    const shown = await openConsole(t, apiUrl, "#/keys");
+    await shown.press("Import");
+    await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
+    await confirmCounting(shown, "Import 6 keys", "Imported 2 keys. Left 4 existing keys unchanged.");
+    assert.equal((await client.get("tenant/005")).value, "{}");
   });
 
   test("under many writes the stream is closed, and the page is loaded at most once a second", async (t) => {
