@@ -8,6 +8,7 @@ import {
   type Entry,
   type EntryFormat,
   type EntryLimits,
+  etcdNumberOf,
   type Fields,
   formatOf,
   fromConsul,
@@ -193,7 +194,7 @@ export class EntryDecoder {
     const kvs = response["kvs"] ?? [];
     if (!Array.isArray(kvs) || Object.keys(response).some((name) => !RESPONSE_FIELDS.includes(name)))
       throw new InputError("it is not the response to a read of etcd. Export with: etcdctl get PREFIX --prefix -w json");
-    const count = Number(response["count"]) || 0;
+    const count = etcdNumberOf(response["count"], "count") || 0;
     if (kvs.length === 0 && count > 0) throw new InputError("it has only the number of keys. Export without etcdctl's --count-only");
     const entries = kvs.map((each, index) =>
       inEntry(index, () => {

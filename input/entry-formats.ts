@@ -71,11 +71,17 @@ export function fromConsul(fields: Fields): ConsulEntry {
   };
 }
 
-/** Decodes an element of `kvs`. etcd omits an empty value, and its HTTP gateway writes integers as strings. @throws InputError */
+/** Decodes an element of `kvs`. etcd omits an empty value. @throws InputError */
 export function fromEtcd(fields: Fields): Entry {
   onlyFields(fields, ETCD_FIELDS);
   const { key, value, lease } = fields;
-  return { key: base64Of(key, "key", "etcd"), value: base64Of(value ?? "", "value", "etcd"), isLeased: Number(lease ?? 0) !== 0 };
+  return { key: base64Of(key, "key", "etcd"), value: base64Of(value ?? "", "value", "etcd"), isLeased: etcdNumberOf(lease, "lease") !== 0 };
+}
+
+/** etcd omits a zero, and its HTTP gateway writes integers as strings. @throws InputError */
+export function etcdNumberOf(json: unknown, name: string): number {
+  if (typeof json === "object" && json !== null) throw new InputError(`${name} must be a number`);
+  return Number(json ?? 0);
 }
 
 /** @throws InputError */

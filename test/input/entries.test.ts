@@ -191,6 +191,8 @@ const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [compact({ header, count: 4 }), /only the number of keys/],
   [compact({ header, deleted: 1, prev_kvs: kvs }), /not the response to a read/],
   [compact({ header, kvs }), /format "etcd", but --format gives the format "consul"/, { format: "consul" }],
+  [compact({ header, kvs, count: { toString: 1 } }), /line 1: count must be a number/],
+  [compact({ header, kvs: [{ ...kv("a"), lease: { toString: 1 } }] }), /entry 1: lease must be a number/],
   [compact({ action: "get", node: {} }), /v2 API/],
   [compact({ epoxyBackup: 1 }), /epoxy restore/],
   [compact([{ Key: "a", Value: "text" }]), /line 1: entry 1: .*--format consul/],
