@@ -1,10 +1,11 @@
 /** The console warns wherever it writes, without a lease, a value that had one or may have had one. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
-import { servedCluster } from "../../../support/served-cluster.ts";
+import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 
 async function served(t) {
   const [{ apiUrl }] = (await servedCluster(t, { tokens: [] })).places;
@@ -44,6 +45,23 @@ describe("writes without a lease in the console", { skip: noBrowser }, () => {
     await client.put("worker", "written by another");
     await shown.confirm("Create the key again", "Overwrite version 3");
     await shown.sees("This write makes it permanent", "dialog");
+  });
+
+  test("a token for one prefix edits a key whose lease also has other keys, and the key keeps the lease", async (t) => {
+    const token = "a-token-for-some-keys";
+    const tokens = [
+      { scope: "admin", token: new Secret(adminToken) },
+      { scope: "write", prefix: "team/", token: new Secret(token) },
+    ];
+    const [{ apiUrl }] = (await servedCluster(t, { tokens })).places;
+    const client = clientAt(t, apiUrl, adminToken);
+    const { id: lease } = await client.lease({ ttlMs: 3_600_000 });
+    for (const key of ["team/worker", "other/worker"]) await client.put(key, "up", { lease });
+    const shown = await openConsole(t, apiUrl, "#/key?key=team/worker", { token });
+    await shown.press("Edit");
+    await shown.press("Review and save");
+    await shown.confirm("Save");
+    assert.deepEqual(await client.get("team/worker"), { key: "team/worker", value: "up", version: 2, lease });
   });
 
   test("undeleting or creating a slot warns that it blocks its semaphore", async (t) => {
