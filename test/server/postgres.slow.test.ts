@@ -21,6 +21,7 @@ import { freeUrl, runCli } from "../cli/api-stub.ts";
 import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { freePorts } from "../support/ports.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
+import { alterSystem } from "../support/postgres-admin.ts";
 import { startRedis } from "../support/redis.ts";
 import { silentLog } from "./fake-replica.ts";
 
@@ -226,4 +227,25 @@ test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) =>
   const back = await epoxy("restore", ofPostgres, "--store", `${redis.url}/1`);
   assert.equal(back.code, 0, back.stderr);
   assert.equal(await digestOf(`${redis.url}/1`), digest);
+});
+
+test("without a connection for scans, a server warns, serves, and still finds an unsafe setting", async (t) => {
+  const server = await startServer(t, `${postgres.url}?schema=limited`);
+  const readiness = async () => JSON.parse(await server.get("/readyz"));
+  t.after(() => asAdmin("ALTER ROLE epoxy CONNECTION LIMIT -1"));
+  // The limit of a database would count the administrator's connection too.
+  await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT 2");
+  await asAdmin("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'");
+  const warning = /cannot check .*PostgreSQL has no free connection.*CONNECTION LIMIT of the role or database/;
+  await until("it is ready, and warns", async () => warning.test(`${(await readiness()).warnings}`));
+  assert.match(server.log(), warning);
+
+  t.after(() => alterSystem(postgres, "fsync", "on"));
+  await alterSystem(postgres, "fsync", "off");
+  await until("it names the setting", async () => /has fsync off/.test(`${(await readiness()).reasons}`));
+  await alterSystem(postgres, "fsync", "on");
+  await until("it is ready again", server.isReady);
+
+  await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT -1");
+  await until("the warning ends", async () => !warning.test(`${(await readiness()).warnings}`));
 });
