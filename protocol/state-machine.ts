@@ -222,7 +222,7 @@ function add(state: State, key: Key, before: KeyState, value: Bytes): void {
   state.put({ kind: "value", id: key, record: { value, version: base + lift + 1, note: from + lift } });
 }
 
-function meets(state: KeyState, expect: Expectation): boolean {
+export function meets(state: KeyState, expect: Expectation): boolean {
   if (expect.kind === "version") return state.version === expect.version;
   const isOneOf = expect.values.some((value) => sameBytes(value, state.value));
   if (expect.kind === "oneOf") return isOneOf;

@@ -1,5 +1,6 @@
 /** Checks lease commands before they are proposed. Execution cannot: replicas may have counted leases and keys in different orders. */
-import type { Command, LeaseId, SimpleCommand } from "../../protocol/types.ts";
+import { meets } from "../../protocol/state-machine.ts";
+import type { Command, Key, KeyState, LeaseId, SimpleCommand } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 import type { LeaseAdmission } from "../write/propose.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
@@ -8,17 +9,37 @@ import { refuseUnstorableLeases } from "./permissions.ts";
 
 const NEVER_GRANTED = "0".repeat(32) as LeaseId;
 
+type Attach = Extract<SimpleCommand, { kind: "attach" }>;
+type KeyStates = ReadonlyMap<Key, KeyState | null>;
 type Dependencies = {
   readonly cluster: Pick<ClusterStatus, "assertSupportsLeases" | "leasePrefix">;
   readonly keyCounts: Pick<KeyCounts, "add">;
 };
 
 export function createLeaseAdmission(ports: Pick<Ports, "store" | "permissions">, parts: Dependencies): LeaseAdmission {
+  /** What `checkLimits` read for each request, because `withoutForeignLeases` is synchronous. */
+  const statesOf = new WeakMap<readonly Command[], KeyStates>();
+  const isForeign = ({ lease }: Attach) => !lease.startsWith(parts.cluster.leasePrefix());
   return {
     usesLeases,
     checkPermissions: (commands, timeoutMs) => refuseUnstorableLeases(ports, commands, timeoutMs),
-    checkLimits: (commands) => checkLimits(parts, commands),
-    withoutForeignLeases: (commands) => (usesLeases(commands) ? withoutForeignLeases(parts.cluster.leasePrefix(), commands) : commands),
+    async checkLimits(commands) {
+      await checkLimits(parts, commands);
+      const keys = [...new Set(attachesOf(commands).flatMap((command) => (isForeign(command) ? [command.key] : [])))];
+      if (keys.length === 0) return;
+      const states = await ports.store.read("value", keys);
+      statesOf.set(commands, new Map(keys.map((key, i) => [key, states[i] ?? null])));
+    },
+    withoutForeignLeases(commands) {
+      if (!usesLeases(commands)) return commands;
+      const replace = <C extends Command | SimpleCommand>(command: C): C | Attach =>
+        command.kind === "attach" && isForeign(command)
+          ? onlyAsRewrite(command, statesOf.get(commands)?.get(command.key) ?? null)
+          : command;
+      return commands.map((command) =>
+        command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command),
+      );
+    },
   };
 }
 
@@ -27,21 +48,29 @@ function usesLeases(commands: readonly Command[]): boolean {
 }
 
 async function checkLimits({ cluster, keyCounts }: Dependencies, commands: readonly Command[]): Promise<void> {
-  const attached = new Map<LeaseId, number>();
-  for (const command of commands.flatMap((each): readonly (Command | SimpleCommand)[] => (each.kind === "txn" ? each.commands : [each]))) {
-    if (!("lease" in command)) continue;
-    cluster.assertSupportsLeases();
-    if (command.kind === "attach") attached.set(command.lease, (attached.get(command.lease) ?? 0) + 1);
+  cluster.assertSupportsLeases();
+  const attached = new Map<LeaseId, Key[]>();
+  for (const { lease, key } of attachesOf(commands)) {
+    const keys = attached.get(lease) ?? [];
+    keys.push(key);
+    attached.set(lease, keys);
   }
   for (const [lease, keys] of attached) await keyCounts.add(lease, keys);
 }
 
+function attachesOf(commands: readonly Command[]): readonly Attach[] {
+  return commands
+    .flatMap((command): readonly (Command | SimpleCommand)[] => (command.kind === "txn" ? command.commands : [command]))
+    .filter((command) => command.kind === "attach");
+}
+
 /**
- * LEASES step 15: a restored lease has a record, but must take no new key, because its holder has the token base of the old cluster.
- * Substituting an id without a record gives the result of an expired lease, at replicas of every version.
+ * LEASES steps 15 and 15a: a restored lease has a record, but must take no new key, because its holder has the token base of the old
+ * cluster. Substituting an id without a record gives the result of an expired lease, at replicas of every version.
  */
-function withoutForeignLeases(prefix: string, commands: readonly Command[]): readonly Command[] {
-  const replace = <C extends Command | SimpleCommand>(command: C): C =>
-    command.kind === "attach" && !command.lease.startsWith(prefix) ? { ...command, lease: NEVER_GRANTED } : command;
-  return commands.map((command) => (command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command)));
+function onlyAsRewrite(command: Attach, state: KeyState | null): Attach {
+  if (state?.lease !== command.lease || (command.expect !== null && !meets(state, command.expect)))
+    return { ...command, lease: NEVER_GRANTED };
+  // The key may lose the lease before the command is executed, so the command is conditional on the version that has it.
+  return { ...command, expect: { kind: "version", version: state.version } };
 }

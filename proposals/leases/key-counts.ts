@@ -1,14 +1,14 @@
 import { EpoxyError } from "../../protocol/errors.ts";
-import type { LeaseId } from "../../protocol/types.ts";
+import type { Key, LeaseId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 
 /** Estimates how many keys each lease has: the last count from the store, plus the keys that this process has attached since. */
 export type KeyCounts = {
   /**
    * Takes all keys of a request at once, because a recount from the store does not see the earlier commands of that request.
-   * @throws EpoxyError tooLarge if the lease has `leaseKeysMax` keys already
+   * @throws EpoxyError tooLarge if the lease has `leaseKeysMax` keys already, and one of these keys is new to it
    */
-  add(lease: LeaseId, keys: number): Promise<void>;
+  add(lease: LeaseId, keys: readonly Key[]): Promise<void>;
   /** Drops the counts of all other leases, so that memory follows the live leases. */
   retain(live: ReadonlyMap<LeaseId, unknown>): void;
 };
@@ -19,9 +19,15 @@ export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits
   return {
     async add(lease, keys) {
       let count = counts.get(lease) ?? 0;
-      if (count >= limits.leaseKeysMax) count = (await store.leaseKeys(lease, { after: null, limit: limits.leaseKeysMax })).length;
+      let added = keys.length;
+      if (count >= limits.leaseKeysMax) {
+        // LEASES step 3a. Below the limit, every key counts as new, which saves this read.
+        added = (await store.read("value", [...new Set(keys)])).filter((state) => state?.lease !== lease).length;
+        if (added === 0) return;
+        count = (await store.leaseKeys(lease, { after: null, limit: limits.leaseKeysMax })).length;
+      }
       counts.delete(lease);
-      counts.set(lease, count + keys);
+      counts.set(lease, count + added);
       if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
       if (count >= limits.leaseKeysMax)
         throw new EpoxyError("tooLarge", `lease ${lease} has ${limits.leaseKeysMax} keys already: grant another one; nothing was proposed`);

@@ -1,11 +1,14 @@
 /** Read-modify-write by concurrent, independent clients. */
 
 import assert from "node:assert/strict";
+import { Readable } from "node:stream";
 import { type TestContext, test } from "node:test";
 import { fromWire, NothingHappened, type WireBytes } from "../../epoxy-client/src/client.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";
+import { restoreInto } from "../support/restore.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { createMemoryCluster } from "../support/virtual-cluster.ts";
+import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 import { startFront } from "./front.ts";
 
 async function connect(t: TestContext) {
@@ -128,6 +131,30 @@ test("a leased key that is deleted during the update is created again with its l
   await client.put("worker", "5", { lease });
   await client.update("worker", (value) => client.delete("worker").then(() => plusOne(value)));
   assert.deepEqual(await client.get("worker"), { key: "worker", value: "1", version: 3, lease: lease.id });
+});
+
+test("a key keeps its lease after a restore", async (t) => {
+  const old = await virtualDatacenters(t);
+  await virtualClient(t, { endpoints: [old.urlOf(1)] }).put("session", "0", { ttlMs: 3_600_000 });
+  const { rawPayload } = await old.servers[0].app.inject("/v1/backup");
+  const cluster = await createMemoryCluster({ datacenters: 1 });
+  t.after(() => cluster.stop());
+  await restoreInto(cluster, { name: "the backup", read: () => Readable.from([rawPayload]) });
+  await cluster.begin();
+  const { replica, store } = cluster.process(1);
+  const client = virtualClient(t, { endpoints: [(await virtualServer(t, { replica, store })).url] });
+  const { lease } = await client.get("session", { mustExist: true });
+  await Promise.all([client.update("session", plusOne), client.update("session", plusOne)]);
+  assert.deepEqual(await client.get("session"), { key: "session", value: "2", version: 3, lease });
+});
+
+test("a key keeps a lease that has as many keys as it may have", async (t) => {
+  const { urlOf } = await virtualDatacenters(t, {}, undefined, { limits: { leaseKeysMax: 2 } });
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  const lease = await client.lease({ ttlMs: 600_000 });
+  for (const key of ["a", "b"]) await client.put(key, "0", { lease });
+  await client.update("a", plusOne);
+  assert.deepEqual(await client.get("a"), { key: "a", value: "1", version: 2, lease: lease.id });
 });
 
 test("a current server's rejection does not advise an upgrade", async (t) => {

@@ -97,6 +97,31 @@ test("a lease has a bounded TTL and a limited number of keys", async (t) => {
   await assert.rejects(attach("d"), { code: "tooLarge" });
 });
 
+test("step 3a: the keys of a full lease can be rewritten without a recount, and no other key can be added", async (t) => {
+  const cluster = await formed(t, { datacenters: 1, limits: { leaseKeysMax: 3 } });
+  let recounts = 0;
+  const { replica } = await cluster.start(1, {
+    store: (store) => ({
+      ...store,
+      leaseKeys(lease, page) {
+        recounts++;
+        return store.leaseKeys(lease, page);
+      },
+    }),
+  });
+  await until("it serves", () => replica.report().problems.length === 0);
+  const { lease } = await replica.grantLease({ ttlMs: 60_000, idempotencyKey: null, timeoutMs });
+  const attach = (keys: string) => {
+    const commands = [...keys].map((key) => ({ kind: "attach", key: key as Key, lease, expect: null, value: bytes(keys) }) as const);
+    return replica.propose({ commands, idempotencyKey: null, timeoutMs });
+  };
+  await attach("abc");
+  for (const keys of ["a", "ab", "cc"]) await attach(keys);
+  assert.deepEqual([await cluster.read(1, "c"), recounts], ["cc", 0]);
+  await assert.rejects(attach("ad"), { code: "tooLarge" });
+  assert.equal(recounts, 1);
+});
+
 test("a recount of a lease's keys does not lose the keys of the request that causes it", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   cluster.limits.leaseKeysMax = 4;

@@ -121,6 +121,41 @@ describe("restores", () => {
     assert.deepEqual((await app.inject(`/v1/leases/${id}`)).json().keys, ["worker"]);
   });
 
+  test("step 15a: a key keeps a lease of the old cluster when it is rewritten, and still expires with it", async (t) => {
+    const old = await start(t);
+    const { id } = (await old.post("/v1/leases", { ttlMs: 10_000 })).json();
+    const leased = { "epoxy-lease": id };
+    await old.put("worker", leased);
+    const { app, put } = await start(t, await old.backup());
+    assert.equal((await put("worker", { ...leased, "if-match": '"1"' })).json().version, 2);
+    assert.equal((await put("worker", leased)).json().version, 3);
+    assert.equal((await put("worker", { ...leased, "if-match": '"1"' })).json().error.code, "preconditionFailed");
+    assert.deepEqual((await app.inject(`/v1/leases/${id}`)).json().keys, ["worker"]);
+    await virtualClock.sleep(15_000);
+    assert.equal((await app.inject("/v1/kv/worker")).statusCode, 404);
+    assert.equal((await put("worker", leased)).json().error.code, "leaseNotFound");
+  });
+
+  test("step 15a: a lease of the old cluster does not take its key back once the key is deleted", async (t) => {
+    const old = await start(t);
+    const { id: lease } = await old.grant();
+    for (const key of ["a", "b"]) await old.put(key, { "epoxy-lease": lease });
+    const { app, post } = await start(t, await old.backup());
+    // The server's store shows both keys with the lease when it admits these commands.
+    const commands = [
+      { kind: "delete", key: "a" },
+      { kind: "set", key: "a", value: "mine", lease },
+      { kind: "delete", key: "b" },
+      { kind: "checkAndSet", key: "b", expectOneOf: [null], newValue: "mine", lease },
+    ];
+    const { results } = (await post("/v1/proposals", { commands })).json();
+    assert.deepEqual(
+      results.map(({ error }) => error),
+      [undefined, "expectedValueDoesNotMatch", undefined, "leaseNotFound"],
+    );
+    assert.deepEqual((await app.inject(`/v1/leases/${lease}`)).json().keys, []);
+  });
+
   test("with bumpVersions, a version that was read after the backup does not match again", async (t) => {
     const old = await start(t);
     await old.put("doc");
