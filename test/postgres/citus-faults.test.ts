@@ -10,6 +10,7 @@ import { alterSystem, snapshotFiles, sql, sqlValue } from "../support/postgres-a
 import { type PostgresProxy, startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby } from "../support/postgres-standby.ts";
 import { startLoad } from "./load.ts";
+import { acceptTimeline } from "./replicas.ts";
 import {
   assertOnly,
   assertRefusedAtStart,
@@ -173,7 +174,7 @@ describe("Citus: the checks cover the data nodes", { skip: noCitus }, () => {
     assert.deepEqual(await versions(running), [2]);
   });
 
-  test("a promoted data node is accepted only with a failover setting", async (t) => {
+  test("a promoted data node is accepted only with a failover setting, or by accept-timeline", async (t) => {
     const { url, dataNodes, settings, proxyOf } = await setUp(t);
     const [unset, storage] = [newReplica(url).url, newReplica(url, { failover: "storage" }).url];
     const [refusing, trusting] = [await openStore(t, unset), await openStore(t, storage)];
@@ -190,6 +191,9 @@ describe("Citus: the checks cover the data nodes", { skip: noCitus }, () => {
     assert.deepEqual(await retried(() => trusting.checkDurability()), []);
     assert.deepEqual(await versions(trusting), [1]);
     await writeAll(trusting, 2);
+
+    assert.match((await acceptTimeline(unset)).stdout, /^Accepted timeline 2 in place of 1 on the Citus data node of group 1\./);
+    assert.deepEqual(await retried(() => versions(refusing)), [1]);
   });
 });
 
