@@ -32,10 +32,12 @@ import { createReader, type Reader } from "./read/read.ts";
 import { queryReadIndex } from "./read/read-index.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
 import { createFetcher, type Fetcher } from "./sync/fetch.ts";
+import { createMedianClock } from "./sync/median-clock.ts";
 import { createPruneStep } from "./sync/prune.ts";
 import { createSyncer, type Syncer } from "./sync/syncer.ts";
 import { createTombstoneCounter, type TombstoneCounter } from "./tombstones/count.ts";
 import { createPurgeStep } from "./tombstones/purge.ts";
+import { createBackpressure } from "./write/backpressure.ts";
 import { createWriteBatcher, type WriteBatcher } from "./write/batch.ts";
 import { createContention } from "./write/contention.ts";
 import { leadOrLeave } from "./write/lead.ts";
@@ -81,7 +83,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     enterNewestEpoch: () => enterNewestEpoch(),
   });
 
-  const syncer = createSyncer(ctx);
+  const medianClock = createMedianClock(ctx);
+  const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
   const recovery = createRecovery(ctx, fetcher);
   const resync = createResync(ctx);
@@ -92,7 +95,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const cluster = createClusterStatus(ctx);
   const keyCounts = createKeyCounts(ctx);
   const leaseAdmission = createLeaseAdmission(ctx, { cluster, keyCounts });
-  const propose = createProposer(ctx, { batcher: buildWriteBatcher(ctx), timestamps, leaseAdmission });
+  const propose = createProposer(ctx, { batcher: buildWriteBatcher(ctx), timestamps, leaseAdmission, medianClock });
   const reader = buildReader(ctx, propose);
   const barriers = createPeriodicBarrier({ ...ctx, awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs) });
   const leases = buildLeases(ctx, { cluster, keyCounts, propose });
@@ -123,7 +126,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
 
 function buildWriteBatcher(ctx: Context): WriteBatcher {
   const { clock, limits, meter, stop } = ctx;
-  const owner = { slots: createSlots(ctx), contention: createContention(ctx) };
+  const owner = { slots: createSlots(ctx), contention: createContention(ctx), backpressure: createBackpressure(ctx) };
   return createWriteBatcher({
     clock,
     limits,
@@ -131,6 +134,7 @@ function buildWriteBatcher(ctx: Context): WriteBatcher {
     stop,
     submitBatch: (requests, contended) => submitBatch(ctx, owner, requests, contended),
     lead: (own) => leadOrLeave(ctx, owner.contention, own),
+    awaitExecution: (id, deadlineMs) => ctx.waiters.wait(id, deadlineMs - clock.monotonicMs()),
     awaitOutcome: (id, traces, deadlineMs) => awaitOutcome(ctx, id, traces, deadlineMs),
   });
 }

@@ -1,6 +1,6 @@
 /** Round-trip times to the other replicas, measured from their replies. */
 import type { ReplicaId } from "../../protocol/types.ts";
-import { type Context, suspected } from "./context.ts";
+import { type Context, currentLink, suspected } from "./context.ts";
 
 /** Assumed for a replica that has not replied yet. */
 const UNKNOWN_MS = 100;
@@ -13,4 +13,15 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
 export function quorumRoundTripMs(ctx: Context, others: readonly ReplicaId[], quorum: number): number {
   const roundTrips = others.filter((id) => !suspected(ctx, id)).map((id) => roundTripMs(ctx, id));
   return roundTrips.sort((a, b) => a - b)[quorum - 2] ?? 0;
+}
+
+/** The base of PROPOSAL 63: time enough to commit and execute an instance on the slow path. */
+export function baseTimeoutMs(ctx: Context): number {
+  return Math.max(ctx.limits.recoverAfterMs, 3 * slowestRoundTripMs(ctx));
+}
+
+/** The slowest round trip to a voter. Learners do not count, because no instance waits for them. */
+function slowestRoundTripMs(ctx: Context): number {
+  const voters = currentLink(ctx)?.voters ?? [];
+  return Math.max(0, ...voters.map((id) => (suspected(ctx, id) ? 0 : (ctx.health.get(id)?.roundTripMs ?? 0))));
 }

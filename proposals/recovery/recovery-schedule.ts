@@ -8,7 +8,7 @@ import type { Ballot, InstanceId, InstanceRecord, ReplicaId } from "../../protoc
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { type Context, currentLink, suspected } from "../core/context.ts";
 import { beyondMs } from "../core/quorum-call.ts";
-import { quorumRoundTripMs } from "../core/round-trips.ts";
+import { baseTimeoutMs, quorumRoundTripMs } from "../core/round-trips.ts";
 
 /** What this process remembers about an instance that is not decided here. */
 export type Stuck = {
@@ -146,13 +146,7 @@ function rank(ctx: Context, id: InstanceId, stuck: Stuck): number {
 
 /** The base of steps 63 and 65a. */
 function baseMs(ctx: Context): number {
-  return hasSuccessor(ctx) ? drainTurnMs(ctx) : Math.max(ctx.limits.recoverAfterMs, 3 * slowestRoundTripMs(ctx));
-}
-
-/** The slowest round trip to a voter. Learners do not count, because no instance waits for them. */
-function slowestRoundTripMs(ctx: Context): number {
-  const voters = currentLink(ctx)?.voters ?? [];
-  return Math.max(0, ...voters.map((id) => (suspected(ctx, id) ? 0 : (ctx.health.get(id)?.roundTripMs ?? 0))));
+  return hasSuccessor(ctx) ? drainTurnMs(ctx) : baseTimeoutMs(ctx);
 }
 
 /** How long a recovery by this replica takes, including the broadcast of its result (step 65a). */

@@ -12,6 +12,7 @@ import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { PeerRefused } from "../ports.ts";
 import { within } from "../timers.ts";
+import type { MedianClock } from "./median-clock.ts";
 
 export type Syncer = {
   runRound(): Promise<void>;
@@ -27,10 +28,11 @@ type State = {
   digest: string;
   /** Members whose sync is still in flight. They are skipped, so that a slow one does not hold up the others. */
   readonly pending: Set<ReplicaId>;
+  readonly medianClock: MedianClock;
 };
 
-export function createSyncer(ctx: Context): Syncer {
-  const state: State = { advertisedFloor: [], digest: "0".repeat(32), pending: new Set() };
+export function createSyncer(ctx: Context, medianClock: MedianClock): Syncer {
+  const state: State = { advertisedFloor: [], digest: "0".repeat(32), pending: new Set(), medianClock };
   return {
     runRound: () => syncRound(ctx, state),
     reply: (request, from) => handleSync(ctx, state, request, from),
@@ -59,7 +61,8 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     );
     const { reply } = response;
     if (reply.kind === "refused" && reply.code === "forbidden") ctx.health.recordRefusal(peer, reply.message);
-    const isAuthentic = ctx.health.recordReply(peer, response, ctx.clock.monotonicMs() - startMs);
+    const roundTripMs = ctx.clock.monotonicMs() - startMs;
+    const isAuthentic = ctx.health.recordReply(peer, response, roundTripMs);
     if (!isAuthentic) ctx.health.recordFailure(peer, "another replica, or the same one with other stored data, responds at its address");
     if (!isAuthentic) return;
     if (reply.kind === "refused" && !ctx.identity.removed) ctx.health.recordFailure(peer, `it refuses requests: ${reply.message}`);
@@ -69,6 +72,7 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     if (reply.kind !== "syncOk") return;
     const before = ctx.health.getOrAdd(peer).sync?.chainEpoch;
     ctx.health.recordSync(peer, reply);
+    state.medianClock.record(peer, reply.wallMs, roundTripMs);
     // The member has been behind for two rounds. If it knew a live address, it would have fetched the links by now.
     if (reply.chainEpoch < newest && reply.chainEpoch === before) await sendLinks(ctx, peer, reply.chainEpoch);
     if (reply.chainEpoch > newest) await fetchChain(ctx, peer);

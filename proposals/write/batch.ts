@@ -33,7 +33,9 @@ type Dependencies = Pick<Ports, "clock" | "limits" | "meter"> & {
   readonly submitBatch: (requests: readonly ClientRequest[], contended: "separate" | "keep") => Promise<SubmittedBatch>;
   /** Drives the instance to its commit. Never rejects. */
   readonly lead: (own: Submitted) => Promise<void>;
-  /** Resolves once the instance is executed, or at the deadline. Never rejects. */
+  /** Resolves once an instance of any owner may have been executed, or at the deadline. Never rejects. */
+  readonly awaitExecution: (id: InstanceId, deadlineMs: number) => Promise<void>;
+  /** Resolves once the own instance is executed, or at the deadline. Never rejects. */
   readonly awaitOutcome: (id: InstanceId, traces: ReadonlySet<string>, deadlineMs: number) => Promise<AwaitedOutcome>;
 };
 
@@ -56,7 +58,7 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
     await null;
     while (queue.length > 0) {
       const batch = queue.splice(0, batchLength(queue, limits));
-      await sendBatch(parts, batch, "separate");
+      await sendBatch(batch, "separate");
       // A busy process waits briefly, so that more requests share the next batch.
       const maxMs = isFull(queue, limits) ? 0 : limits.batchPauseMaxMs;
       await batchDelay(clock, load, { sent: batch.length, waiting: queue.length, maxMs, signal: stop.signal }, limits);
@@ -64,13 +66,37 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
     isSending = false;
   }
 
+  /** Submits the batch as one instance. Requests on contended keys get separate instances (step 68). Never rejects. */
+  async function sendBatch(batch: readonly Queued[], contended: "separate" | "keep"): Promise<void> {
+    const among = (requests: readonly ClientRequest[]) => batch.filter(({ request }) => requests.includes(request));
+    try {
+      const submitted = await parts.submitBatch(
+        batch.map(({ request }) => request),
+        contended,
+      );
+      if (submitted.own === null) void holdBack(among(submitted.requests), submitted.heldBy);
+      else leadBatch(parts, among(submitted.requests), submitted.own);
+      for (const other of submitted.others) void sendBatch(among(other), "keep");
+    } catch (error) {
+      for (const { reject } of batch) reject(error);
+    }
+  }
+
+  /** Step 53c. The requests leave the queue meanwhile, so those on other keys pass them. */
+  async function holdBack(batch: readonly Queued[], heldBy: InstanceId): Promise<void> {
+    for (const { request } of batch) request.client.heldBy = heldBy;
+    await parts.awaitExecution(heldBy, lastDeadlineMs(batch));
+    for (const queued of batch) enqueue(queued);
+  }
+
+  function enqueue(queued: Queued): void {
+    queue.push(queued);
+    if (isSending) endDelayIfComplete(load, queue.length, limits);
+    else void sendBatches();
+  }
+
   return {
-    add: (request, alone) =>
-      new Promise((resolve, reject) => {
-        queue.push({ request, alone, resolve, reject });
-        if (isSending) endDelayIfComplete(load, queue.length, limits);
-        else void sendBatches();
-      }),
+    add: (request, alone) => new Promise((resolve, reject) => enqueue({ request, alone, resolve, reject })),
     requestStarted: (nowMs) => requestStarted(load, nowMs),
     requestFinished: () => requestFinished(load),
   };
@@ -80,29 +106,18 @@ function isFull(queue: readonly Queued[], limits: Limits): boolean {
   return queue.length > 0 && (queue.length >= limits.batchEntriesMax || batchLength(queue, limits) < queue.length);
 }
 
-/** Submits the batch as one instance. Requests on contended keys get separate instances (step 68). Never rejects. */
-async function sendBatch(parts: Dependencies, batch: readonly Queued[], contended: "separate" | "keep"): Promise<void> {
-  try {
-    const { own, requests, others } = await parts.submitBatch(
-      batch.map(({ request }) => request),
-      contended,
-    );
-    const traces = new Set<string>();
-    for (const { trace } of requests) if (trace !== null) traces.add(trace);
-    const outcome = parts.awaitOutcome(own.id, traces, Math.max(...requests.map(({ deadlineMs }) => deadlineMs)));
-    void parts.lead(own);
-    parts.meter.observe("epoxy_batch_entries", requests.length);
-    for (const { request, resolve } of batch) {
-      const index = requests.indexOf(request);
-      if (index >= 0) resolve({ id: own.id, index, outcome });
-    }
-    for (const other of others) {
-      const queued = batch.filter(({ request }) => other.includes(request));
-      void sendBatch(parts, queued, "keep");
-    }
-  } catch (error) {
-    for (const { reject } of batch) reject(error);
-  }
+/** Leads the durable instance, whose entries are those of `batch` in the same order, and tells each request its place. */
+function leadBatch(parts: Dependencies, batch: readonly Queued[], own: Submitted): void {
+  const traces = new Set<string>();
+  for (const { request } of batch) if (request.trace !== null) traces.add(request.trace);
+  const outcome = parts.awaitOutcome(own.id, traces, lastDeadlineMs(batch));
+  void parts.lead(own);
+  parts.meter.observe("epoxy_batch_entries", batch.length);
+  for (const [index, { resolve }] of batch.entries()) resolve({ id: own.id, index, outcome });
+}
+
+function lastDeadlineMs(batch: readonly Queued[]): number {
+  return Math.max(...batch.map(({ request }) => request.deadlineMs));
 }
 
 /**

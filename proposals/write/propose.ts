@@ -13,6 +13,7 @@ import { quorumReachable } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
 import { farBehind } from "../sync/catch-up.ts";
+import type { MedianClock } from "../sync/median-clock.ts";
 import { within } from "../timers.ts";
 import type { WriteBatcher } from "./batch.ts";
 import { nothingProposed, outcomeUnknown } from "./refusals.ts";
@@ -36,6 +37,7 @@ type Dependencies = {
   readonly batcher: WriteBatcher;
   readonly timestamps: Pick<Timestamps, "forKey">;
   readonly leaseAdmission: LeaseAdmission;
+  readonly medianClock: Pick<MedianClock, "nowMs">;
 };
 
 export function createProposer(ctx: Context, parts: Dependencies): Propose {
@@ -50,14 +52,14 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
     await leaseAdmission.checkLimits(input.commands);
   }
   if (input.commands.some(needsFormat3)) assertFormat(ctx, 3, 'limits of an add, and conditions such as "the key exists",');
-  const client: ClientState = { id: null, isDone: false };
+  const client: ClientState = { id: null, heldBy: null, isDone: false };
   const startMs = ctx.clock.monotonicMs();
   batcher.requestStarted(startMs);
   try {
     // A hanging store must not hold the client beyond its deadline.
     const result = await within(ctx.clock, input.timeoutMs, drive(ctx, parts, input, client));
     if (result !== null) return result;
-    throw client.id === null ? nothingProposed(ctx) : outcomeUnknown(client.id);
+    throw client.id === null ? nothingProposed(ctx, { heldBy: client.heldBy }) : outcomeUnknown(client.id);
   } catch (error) {
     if (!(error instanceof EpoxyError) || (client.id === null && error.code !== "outcomeUnknown")) throw error;
     ctx.meter.observe("epoxy_proposal_seconds", (ctx.clock.monotonicMs() - startMs) / 1000, { path: "unknown" });
@@ -73,11 +75,12 @@ async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, cli
   const startMs = ctx.clock.monotonicMs();
   // TOMBSTONES step 8.
   const isLast = input.commands.some(({ kind }) => kind === "forget");
-  const seq = isLast ? Number.MAX_SAFE_INTEGER : ctx.clock.wallMs();
+  const seq = isLast ? Number.MAX_SAFE_INTEGER : parts.medianClock.nowMs();
   const request: ClientRequest = {
     client,
     entry: await makeEntry(parts, input),
     seq,
+    arrivedMs: startMs,
     deadlineMs: startMs + input.timeoutMs,
     trace: input.trace ?? null,
   };

@@ -11,9 +11,14 @@ export function isClosing(ctx: Context): boolean {
   return replica !== null && (replica.frozen || linkOf(chain, replica.epoch + 1) !== null);
 }
 
-export function nothingProposed(ctx: Context, options?: ErrorOptions): EpoxyError {
+/** `heldBy`: the instance for which the request was held back, if it was. */
+export function nothingProposed(ctx: Context, { heldBy, ...options }: ErrorOptions & { heldBy?: InstanceId | null } = {}): EpoxyError {
   if (isClosing(ctx)) {
     return new EpoxyError("reconfiguring", "the cluster is changing its voters and did not finish in time; nothing was proposed");
+  }
+  if (heldBy != null) {
+    const why = `instance ${instanceName(heldBy)}, an earlier proposal on these keys, did not finish in time`;
+    return new EpoxyError("overloaded", `${why}: try again in a moment; nothing was proposed`);
   }
   return new EpoxyError("notReady", "this replica's store did not respond in time; nothing was proposed", {}, options);
 }

@@ -2,7 +2,7 @@
 
 import { assert } from "../../protocol/assert.ts";
 import { frontierSlot } from "../../protocol/frontier.ts";
-import { instanceId, slot } from "../../protocol/ids.ts";
+import { instanceId, slot, slotOf } from "../../protocol/ids.ts";
 import type { Epoch, InstanceId, Slot, Write } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import type { Transaction } from "../ports.ts";
@@ -25,6 +25,8 @@ export type Slots = {
    * processes of its replica for each slot. An idle process holds none, because the other replicas must recover each unused slot as a Nop.
    */
   take(tx: Transaction): UsableSlot;
+  /** Returns an unused slot from `nextHeld`. */
+  putBack(unused: UsableSlot): void;
   /** Called once the instance in the slot is durable. */
   markUsed(used: UsableSlot): void;
   /** Called when a recovery has turned a held slot into a Nop. The same may have happened to the other held slots. */
@@ -59,6 +61,9 @@ export function createSlots({ clock, limits, identity }: Pick<Context, "clock" |
         write: { kind: "slots", id: "", record: { next: slot(next + count), epoch: replica.epoch } },
         more: Array.from({ length: count - 1 }, (_, i) => (next + 1 + i) as Slot),
       };
+    },
+    putBack({ id, epoch }) {
+      if (epoch === heldEpoch) held.unshift(slotOf(id));
     },
     markUsed({ epoch, more }) {
       usedMs.push(clock.monotonicMs());

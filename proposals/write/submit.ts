@@ -10,6 +10,7 @@ import { noQuorum } from "../core/no-quorum.ts";
 import { quorumReachable } from "../core/reachable.ts";
 import { touchedBy } from "../execution/touched.ts";
 import { StoreInDoubt, type Transaction } from "../ports.ts";
+import type { Backpressure } from "./backpressure.ts";
 import type { Contention } from "./contention.ts";
 import type { Submitted } from "./lead.ts";
 import { isClosing, nothingProposed } from "./refusals.ts";
@@ -19,6 +20,8 @@ import type { Slots, UsableSlot } from "./slots.ts";
 export type ClientState = {
   /** The newest instance with this request whose pre-accept may be durable. Null if nothing was proposed. */
   id: InstanceId | null;
+  /** The overdue instance for which the request is held back (PROPOSAL 53c), or null. */
+  heldBy: InstanceId | null;
   /** The client has its response or has timed out, so nothing more may be submitted for it. */
   isDone: boolean;
 };
@@ -27,21 +30,23 @@ export type ClientState = {
 export type ClientRequest = {
   readonly client: ClientState;
   readonly entry: Entry;
-  /** Wall-clock milliseconds when the request came, also after a Nop. Of two instances that depend on each other the earlier runs first. */
+  /** The median clock when the request came, also after a Nop. Of two instances that depend on each other the earlier runs first. */
   readonly seq: number;
+  /** By the monotonic clock, like the deadline. */
+  readonly arrivedMs: number;
   readonly deadlineMs: number;
   readonly trace: string | null;
 };
 
-export type SubmittedBatch = {
-  readonly own: Submitted;
+/** `requests` are either in the instance `own`, or held back until `heldBy` is executed. */
+export type SubmittedBatch = ({ readonly own: Submitted } | { readonly own: null; readonly heldBy: InstanceId }) & {
   /** In the order of the instance's entries. */
   readonly requests: readonly ClientRequest[];
   /** Requests on contended keys, in groups that need an instance each. None of them was proposed. */
   readonly others: readonly (readonly ClientRequest[])[];
 };
 
-type Owner = { readonly slots: Slots; readonly contention: Contention };
+type Owner = { readonly slots: Slots; readonly contention: Contention; readonly backpressure: Backpressure };
 
 /**
  * Makes the pre-accept durable here. Waits while the epoch changes. With "separate", requests on contended keys are left out.
@@ -57,7 +62,7 @@ export async function submitBatch(
   let held: UsableSlot | null = null;
   for (;;) {
     const left = Math.max(...requests.map(({ client, deadlineMs }) => (client.isDone ? 0 : deadlineMs))) - ctx.clock.monotonicMs();
-    if (left <= 0 || ctx.stop.signal.aborted) throw nothingProposed(ctx);
+    if (left <= 0 || ctx.stop.signal.aborted) throw nothingProposed(ctx, { heldBy: requests[0]?.client.heldBy ?? null });
     if (held === null && isClosing(ctx)) {
       if (!quorumReachable(ctx)) throw noQuorum();
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
@@ -71,9 +76,13 @@ export async function submitBatch(
     switch (reply.kind) {
       case "submitted": {
         owner.slots.markUsed(reply.slot);
+        owner.backpressure.submitted(reply.deps);
         const { id, epoch } = reply.slot;
         return { own: { id, epoch, payload: reply.payload, deps: reply.deps }, requests: reply.chosen, others: reply.others };
       }
+      case "heldBack":
+        if (held !== null) owner.slots.putBack(held);
+        return { own: null, heldBy: reply.heldBy, requests: reply.chosen, others: reply.others };
       case "slotTaken":
         held = null;
         owner.slots.discardHeld();
@@ -137,6 +146,8 @@ async function submitOnce(
       if (step.reply.kind !== "submitted") return step.reply;
       // An instance that is too large to send must not be written: no replica could ever finish it.
       if (step.reply.deps.explicit.length > ctx.limits.submitDepsMax) return { kind: "tooManyConflicts" } as const;
+      const heldBy = owner.backpressure.overdue(tx, step.reply.deps, Math.min(...chosen.map(({ arrivedMs }) => arrivedMs)));
+      if (heldBy !== null) return { kind: "heldBack", heldBy, chosen, others } as const;
       applyWrites(tx, step.writes);
       if (slot.write !== null) tx.put(slot.write);
       previous.forEach((before, i) => {
