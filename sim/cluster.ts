@@ -18,6 +18,8 @@ export type ClusterOptions = {
   readonly speedup: number;
   /** Link bandwidths in bytes per millisecond. Each datacenter draws one; null is unlimited. */
   readonly bandwidths: readonly (number | null)[];
+  /** Whether a third of the processes report a busy CPU, so that their writes and reads are batched. Default: true. */
+  readonly isBatched?: boolean | undefined;
   /** The size of each process's record cache. Default: as in a server. */
   readonly cacheEntriesMax?: number;
   /** The first datacenter's storage, filled with encoded records by a restore. */
@@ -61,8 +63,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
     peers: network.peers,
     workflows: temporal.workflows,
     cacheEntriesMax: options.cacheEntriesMax,
-    // A third of the processes report a busy CPU, so that their writes and reads are batched.
-    busyShare: ({ number, opened }) => ((number + opened) % 3 === 0 ? 0.9 : 0),
+    busyShare: ({ number, opened }) => (options.isBatched !== false && (number + opened) % 3 === 0 ? 0.9 : 0),
   };
 
   const startProcess = (datacenter: SimDatacenter, role: Role): Process => {

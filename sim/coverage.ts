@@ -34,6 +34,8 @@ const GROUPS = {
   backup: ["taken at rest", "taken while keys changed", "restored", "restored with a floor"],
   lease: ["granted", "renewed", "lost", "died", "ended by its holder", "lock taken"],
   "bounded read": ["key local", "key linearizable", "list local", "list linearizable", "refused", "history checked"],
+  /** Of the requests that I26 checks. */
+  "round trips": ["1", "2", "3"],
   reply: ["nack", "frozen", "staleEpoch", "notVoting", "committed", "settled", "refused", "closeNack"],
 } as const;
 type Group = keyof typeof GROUPS;
@@ -148,7 +150,7 @@ export function reachedInRun(counts: Counts): readonly string[] {
 export function formatCoverage(total: Counts): string {
   const lines = Object.entries(GROUPS).map(([group, expected]) => {
     const others = [...total.keys()].filter((name) => name.startsWith(`${group}: `)).map((name) => name.slice(group.length + 2));
-    const names = [...new Set<string>([...expected, ...others.sort()])];
+    const names = [...new Set<string>([...expected, ...others.sort((a, b) => a.localeCompare(b, "en", { numeric: true }))])];
     return `  ${group}: ${names.map((name) => `${name} ${total.get(`${group}: ${name}`) ?? 0}`).join(", ")}`;
   });
   const never = Object.entries(GROUPS).flatMap(([group, expected]) =>

@@ -3,7 +3,7 @@ import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;
 
-export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting, bounded }: RunOptions): string {
+export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting, bounded, load }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
     operations === undefined ? "" : ` --operations ${operations}`,
@@ -11,6 +11,7 @@ export function replayCommand({ seed, replicas, operations, narrow, leases, forg
     leases === true ? " --leases" : "",
     forgetting === true ? " --forgetting" : "",
     bounded === true ? " --bounded" : "",
+    load === true ? " --load" : "",
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }

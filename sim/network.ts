@@ -32,6 +32,10 @@ export type Network = {
   partition(from: SimDatacenter, to: SimDatacenter): void;
   heal(from: SimDatacenter, to: SimDatacenter): void;
   healAll(): void;
+  /** Adds `ms` to the latency in this direction, for the rest of the run. */
+  slowDown(from: SimDatacenter, to: SimDatacenter, ms: number): void;
+  /** The round trip without jitter and faults. */
+  roundTripMs(a: SimDatacenter, b: SimDatacenter): number;
   /** Limits the datacenter's inbound and outbound bandwidth, each to `bytesPerMs`. null removes the limit. */
   limitBandwidth(datacenter: SimDatacenter, bytesPerMs: number | null): LimitedLinks | null;
 };
@@ -61,11 +65,13 @@ export function createNetwork(deps: NetworkDeps): Network {
   const blockedLinks = new Set<number>();
   const limitedLinks = new Map<SimDatacenter, LimitedLinks>();
   const linkId = (from: SimDatacenter, to: SimDatacenter) => from.number * 1024 + to.number;
+  const slowLinks = new Map<number, number>();
+  const oneWayMs = (from: SimDatacenter, to: SimDatacenter) =>
+    (ROUND_TRIPS[from.region]?.[to.region] ?? 100) / 2 / deps.speedup + (slowLinks.get(linkId(from, to)) ?? 0);
 
   function delay(from: SimDatacenter, to: SimDatacenter): number {
     const { slow, slowMs } = deps.faultProfile();
-    const oneWay = (ROUND_TRIPS[from.region]?.[to.region] ?? 100) / 2 / deps.speedup;
-    const ordinary = oneWay * (1 + 0.1 * rng.next()) + 0.05;
+    const ordinary = oneWayMs(from, to) * (1 + 0.1 * rng.next()) + 0.05;
     if (!rng.chance(slow)) return ordinary;
     world.coverage.count("message", "late");
     return ordinary + rng.next() * slowMs;
@@ -215,6 +221,8 @@ export function createNetwork(deps: NetworkDeps): Network {
     partition: (from, to) => void blockedLinks.add(linkId(from, to)),
     heal: (from, to) => void blockedLinks.delete(linkId(from, to)),
     healAll: () => blockedLinks.clear(),
+    slowDown: (from, to, ms) => void slowLinks.set(linkId(from, to), ms),
+    roundTripMs: (a, b) => oneWayMs(a, b) + oneWayMs(b, a),
     limitBandwidth(datacenter, bytesPerMs) {
       limitedLinks.delete(datacenter);
       if (bytesPerMs === null) return null;

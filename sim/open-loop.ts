@@ -15,6 +15,8 @@ export type Load = {
   /** Requests for each datacenter in one round trip, during the faults and in the check of progress. */
   readonly faultyRate: number;
   readonly rate: number;
+  /** Whether some processes delay their batches. That thins out their instances, which shortens dependency chains. */
+  readonly isBatched: boolean;
   readonly hotKeys: number;
   /** Each wall clock is ahead or behind by up to this much. */
   readonly clockOffsetMs: number;
@@ -25,6 +27,8 @@ export type Load = {
 export type OpenLoop = {
   /** The slowest round trip between two datacenters, but at least 100 ms, since timers dominate below that. */
   roundTripMs(): number;
+  /** Replaces the clock skews that faults have left, which may be days, by offsets that the cluster tolerates. */
+  resetClocks(): void;
   /** Changes to the full rate, and reports each request from now on with its response. */
   observe(listener: (datacenter: SimDatacenter, response: Promise<Operation | null>) => void): void;
   stop(): void;
@@ -45,23 +49,31 @@ const TIMEOUT_MS = 10_000;
 const ROUND_TRIP_MS_MIN = 100;
 
 export function drawLoad(rng: Rng): Load {
-  const rate = rng.pick([2, 4, 8]);
   return {
-    rate,
-    faultyRate: rng.chance(0.1) ? rate : 0.5,
+    rate: rng.pick([4, 10, 24]),
+    faultyRate: rng.chance(0.1) ? 3 : 0.5,
+    isBatched: rng.chance(0.3),
     hotKeys: rng.pick([1, 1, 1, 3]),
     // Peers refuse each other's messages at a difference of 60 s.
     clockOffsetMs: rng.pick([0, 100, 1_000, 29_000]),
-    slowLinkMs: rng.pick([0, 0, 50, 200]),
+    slowLinkMs: rng.pick([0, 0, 30, 120]),
   };
 }
 
 export function startOpenLoop({ world, cluster, load, workload, history }: Dependencies): OpenLoop {
   const rng = world.rng.fork("open loop");
   const { datacenters, network } = cluster;
-  const sender = startClients({ world, datacenters: () => datacenters, history, workload: { ...workload, clients: 0, timeoutMs: TIMEOUT_MS } });
+  const sender = startClients({
+    world,
+    datacenters: () => datacenters,
+    history,
+    workload: { ...workload, clients: 0, timeoutMs: TIMEOUT_MS },
+  });
+  const resetClocks = () => {
+    for (const datacenter of datacenters) datacenter.wallSkewMs = Math.round((2 * rng.next() - 1) * load.clockOffsetMs);
+  };
+  resetClocks();
   for (const from of datacenters) {
-    from.wallSkewMs = Math.round((2 * rng.next() - 1) * load.clockOffsetMs);
     for (const to of datacenters) if (to !== from && rng.chance(1 / 3)) network.slowDown(from, to, rng.next() * load.slowLinkMs);
   }
   let listener: Parameters<OpenLoop["observe"]>[0] | null = null;
@@ -88,6 +100,7 @@ export function startOpenLoop({ world, cluster, load, workload, history }: Depen
 
   return {
     roundTripMs,
+    resetClocks,
     observe(next) {
       listener = next;
     },

@@ -18,8 +18,10 @@ import { type OpenSince, overdue, unfinished } from "./invariants/convergence.ts
 import { leaseLeft } from "./invariants/lease-rules.ts";
 import type { Mirror } from "./invariants/ledger.ts";
 import { createObserver, type Observer } from "./invariants/observer.ts";
+import { verifyProgress } from "./invariants/progress-rules.ts";
 import { verifyVersions } from "./invariants/version-rules.ts";
 import { verifyHistory } from "./linearizable.ts";
+import { drawLoad, type Load, startOpenLoop } from "./open-loop.ts";
 import type { Rng } from "./random.ts";
 import { SLOWEST_RATE } from "./rates.ts";
 import type { Trace } from "./trace.ts";
@@ -36,6 +38,7 @@ export type RunOptions = {
   readonly leases?: boolean | undefined;
   readonly forgetting?: boolean | undefined;
   readonly bounded?: boolean | undefined;
+  readonly load?: boolean | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
 };
@@ -71,10 +74,14 @@ export type Plan = {
   readonly holders: number;
   /** Whether there are also reads with a bounded age. */
   readonly hasBoundedReads: boolean;
+  /** The open-loop workload, if there is one. */
+  readonly load: Load | null;
 };
 
 /** Longest time under faults. */
 const FAULTY_MS = 20_000;
+/** Under an open-loop load, each virtual second costs more. */
+const FAULTY_UNDER_LOAD_MS = 6_000;
 /** The minimum workload duration if tombstones are purged, which is enough for several purge days. */
 const PURGE_WORK_MS = 8_000;
 /** I19: once faults have stopped, no instance is open for longer. */
@@ -95,7 +102,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const history: Operation[] = [];
   const boundedReads: BoundedRead[] = [];
   const observer = createObserver(world);
-  const cluster = createCluster(world, { replicas, ...plan, watch: observer });
+  const cluster = createCluster(world, { replicas, ...plan, isBatched: plan.load?.isBatched, watch: observer });
 
   const onRejection = (error: unknown) =>
     violate(world, "crash", `a promise nobody waits for failed: ${error instanceof Error ? error.stack : error}`);
@@ -106,6 +113,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     isLowBandwidth: plan.workload.valueBytes > 0,
     hoursPass: plan.faults.hours > 0,
     daysPass: plan.workload.purgesTombstones,
+    hasLoad: plan.load !== null,
   });
   const upgrade = planUpgrade(world, plan.workload.purgesTombstones);
   try {
@@ -141,7 +149,11 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const rng = all.fork("plan");
   const bandwidthRng = all.fork("plan of lines");
   const drawn = bandwidthRng.chance(0.25);
-  const isLowBandwidth = narrow ?? drawn;
+  const loadRng = all.fork("plan of load");
+  const drawnLoad = loadRng.chance(0.1);
+  // The bound on progress holds below the cluster's capacity, and a link of low bandwidth has next to none.
+  const isLowBandwidth = narrow ?? (drawn && given.load !== true);
+  const hasLoad = given.load ?? (drawnLoad && !isLowBandwidth);
   const quiet = rng.chance(0.1);
   const clients = rng.between(4, 24);
   const dayRng = all.fork("plan of days");
@@ -154,10 +166,12 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   return {
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
     hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
+    load: hasLoad ? drawLoad(loadRng) : null,
     servers: rng.chance(0.25) ? 2 : 1,
     worker: rng.chance(0.2),
     encodes: rng.chance(0.1),
-    speedup: rng.pick([1, 1, 4, 20]),
+    // Dependency chains need links that are long beside the gaps between requests.
+    speedup: rng.pick(hasLoad ? [1] : [1, 1, 4, 20]),
     bandwidths: isLowBandwidth ? [null, bandwidthRng.pick([60, 150, 400])] : [null],
     workload: {
       operations,
@@ -209,8 +223,9 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   const stopReaders = plan.hasBoundedReads
     ? startBoundedReads({ world, datacenters: () => cluster.datacenters, workload: plan.workload, reads: boundedReads })
     : null;
+  const load = plan.load === null ? null : startOpenLoop({ world, cluster, load: plan.load, workload: plan.workload, history });
   const lastBackup = startBackups(world, observer.ledger);
-  const endMs = world.schedule.nowMs() + FAULTY_MS;
+  const endMs = world.schedule.nowMs() + (load === null ? FAULTY_MS : FAULTY_UNDER_LOAD_MS);
   while (!clients.isDone() && world.violation === null && world.schedule.nowMs() < endMs) {
     await pause(world, 250);
     // Restart processes that crashed at a write.
@@ -224,7 +239,14 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   injector.stop();
   observer.ledger.calmSinceMs = world.schedule.nowMs();
   world.trace.line([], () => "all faults end");
-  await settle(world, cluster, observer, () => clients.isDone() && upgrade.isDone() && days?.isDone() !== false);
+  const isCalm = () => upgrade.isDone() && days?.isDone() !== false;
+  const settled = settle(world, cluster, observer, () => clients.isDone() && isCalm() && load?.isDone() !== false);
+  const isSettled = () =>
+    isCalm() &&
+    cluster.drivers.some((driver) => driver.settled && !driver.stopped) &&
+    members(cluster, observer).every(({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch);
+  if (load !== null) await verifyProgress({ world, load, voters: () => voters(cluster, observer), isSettled });
+  await settled;
   await awaitLeaseExpiry(world, cluster, observer);
   const voting = cluster.datacenters.filter(
     (datacenter) => !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,

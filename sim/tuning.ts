@@ -48,18 +48,22 @@ type Tuning = {
   readonly isLowBandwidth?: boolean;
   readonly hoursPass?: boolean;
   readonly daysPass?: boolean;
+  readonly hasLoad?: boolean;
 };
 
 /** Sets the limits of a world; without an rng every page is as in a server. @returns a function that restores the stack trace limit */
 export function tune(
   { limits }: World,
-  { rng, keepsStacks, isLowBandwidth = false, hoursPass = false, daysPass = false }: Tuning,
+  { rng, keepsStacks, isLowBandwidth = false, hoursPass = false, daysPass = false, hasLoad = false }: Tuning,
 ): () => void {
   const { stackTraceLimit } = Error;
+  const { lagMax } = limits;
   const pages = rng === null ? [] : PAGES.filter(() => rng.chance(PAGE_CHANCE)).map((name) => [name, rng.between(3, 12)]);
   const sizes = isLowBandwidth ? SIZES.map((name) => [name, limits[name] / SMALL]) : [];
   Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, daysPass ? DAILY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
   if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
+  // Under an open-loop load, more instances are in flight than the small limit allows.
+  if (hasLoad) limits.lagMax = lagMax;
   // Stack traces of rejected requests are never read, and capturing them takes a tenth of the time.
   if (!keepsStacks) Error.stackTraceLimit = 0;
   return () => {

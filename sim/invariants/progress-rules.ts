@@ -1,14 +1,16 @@
 /** I26, progress under load: soon after the last fault, requests finish in a bounded number of round trips while more keep coming. */
 import type { Key } from "../../protocol/types.ts";
-import { running, type SimDatacenter } from "../datacenter.ts";
+import { type Process, running, type SimDatacenter } from "../datacenter.ts";
+import type { Operation } from "../history.ts";
 import type { OpenLoop } from "../open-loop.ts";
+import { short } from "../trace.ts";
 import { pause, violate, type World, within } from "../world.ts";
 
 /** The time that the cluster gets after the last fault and the last change of members. */
 const GRACE_MS = 5_000;
-export const ROUND_TRIPS_MAX = Number(process.env["RT"] ?? 12);
+const ROUND_TRIPS_MAX = 10;
 /** The requests of this many round trips are checked. The load goes on until all of them have finished. */
-const CHECKED_ROUND_TRIPS = 12;
+const CHECKED_ROUND_TRIPS = 5;
 const READ_EVERY_MS = 500;
 const COLD_KEY = "cold" as Key;
 
@@ -16,39 +18,40 @@ type Dependencies = {
   readonly world: World;
   readonly load: OpenLoop;
   readonly voters: () => readonly SimDatacenter[];
+  /** Whether the changes of members are over, including the snapshot transfers. */
+  readonly isSettled: () => boolean;
 };
 
-/** Called once the faults and the changes of members have ended. Stops the load at its end. */
-export async function verifyProgress({ world, load, voters }: Dependencies): Promise<void> {
+/** Called when the faults end. Stops the load once it is done. */
+export async function verifyProgress({ world, load, voters, isSettled }: Dependencies): Promise<void> {
+  load.resetClocks();
+  while (world.violation === null && !isSettled()) await pause(world, 100);
   const roundTripMs = load.roundTripMs();
   const boundMs = ROUND_TRIPS_MAX * roundTripMs;
   const fromMs = world.schedule.nowMs() + GRACE_MS;
   const untilMs = fromMs + CHECKED_ROUND_TRIPS * roundTripMs;
   let pending = 0;
 
-  async function checkRequest(datacenter: SimDatacenter, response: Parameters<Parameters<OpenLoop["observe"]>[0]>[1]): Promise<void> {
+  async function checkRequest({ number }: SimDatacenter, request: Promise<Operation | null>): Promise<void> {
     const startMs = world.schedule.nowMs();
+    if (startMs >= untilMs) return;
     pending++;
-    const operation = await within(world, boundMs, response);
+    const response = (await within(world, boundMs, request))?.response;
     pending--;
-    const roundTrips = Math.ceil((world.schedule.nowMs() - startMs) / roundTripMs);
-    if (operation?.response.kind === "done" || operation?.response.kind === "read") return world.coverage.count("round trips", `${roundTrips}`);
-    const what = operation === null ? `no response in ${ROUND_TRIPS_MAX} round trips of ${roundTripMs.toFixed(0)} ms` : JSON.stringify(operation.response);
-    violate(world, "I26", `a request to datacenter ${datacenter.number} got ${what}, although the faults had ended`);
+    if (response?.kind === "done" || response?.kind === "read")
+      return world.coverage.count("round trips", `${Math.max(1, Math.ceil((world.schedule.nowMs() - startMs) / roundTripMs))}`);
+    const got = response === undefined ? `no response in ${ROUND_TRIPS_MAX} round trips of ${roundTripMs.toFixed(0)} ms` : short(response);
+    violate(world, "I26", `after the faults, a request to datacenter ${number} got ${got}`);
   }
 
-  /** The barrier of a bounded read waits for the writes to all keys, so a hot key can delay it. */
-  async function checkRead({ name, replica }: ReturnType<typeof running>[number]): Promise<void> {
+  /** The barrier of a bounded read waits for the writes to all keys, so a hot key can delay it. Earlier reads only start the barriers. */
+  async function checkRead({ name, replica }: Process): Promise<void> {
     const isChecked = world.schedule.nowMs() >= fromMs;
     const state = await replica.readIfFresh(COLD_KEY, 2 * boundMs, boundMs).catch(() => null);
-    if (state === null && isChecked) violate(world, "I26", `a bounded read of another key at ${name} is not local, although the faults had ended`);
+    if (state === null && isChecked) violate(world, "I26", `after the faults, a bounded read of another key at ${name} is not local`);
   }
 
-  world.schedule.after(GRACE_MS, () =>
-    load.observe((datacenter, response) => {
-      if (world.schedule.nowMs() < untilMs) void checkRequest(datacenter, response);
-    }),
-  );
+  world.schedule.after(GRACE_MS, () => load.observe((datacenter, request) => void checkRequest(datacenter, request)));
   while (world.violation === null && (world.schedule.nowMs() < untilMs || pending > 0)) {
     for (const server of voters().flatMap((datacenter) => running(datacenter))) void checkRead(server);
     await pause(world, READ_EVERY_MS);
