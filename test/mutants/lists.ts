@@ -26,4 +26,12 @@ export const lists: readonly Mutant[] = [
     "if (added.length >= 0)",
     "proposals/list-ordered: reads a counter again",
   ),
+  mutant(
+    10,
+    "a list trusts a speculative record",
+    "proposals/store/transaction.ts",
+    "lastConfirmed(cache.get(kind, id))",
+    "cache.get(kind, id)",
+    "proposals/list-ordered: yet to confirm",
+  ),
 ];

@@ -126,6 +126,14 @@ export const section7: readonly Mutant[] = [
   ),
   mutant(
     7,
+    "a queued transaction is sent after a reconnect",
+    "proposals/store/group-commit.ts",
+    "session === current",
+    "session !== null",
+    "proposals/store-redis-rollback",
+  ),
+  mutant(
+    7,
     "thresholds of another epoch",
     "proposals/core/context.ts",
     "const link = linkOf(ctx.identity.chain, epoch);\n  if (link === null) throw",
