@@ -1,0 +1,36 @@
+/** Measures the CPU time, the longest block of the event loop and the allocations of a piece of work in this process. */
+import { GCProfiler, getHeapStatistics } from "node:v8";
+
+export type Cost = { readonly cpuMs: number; readonly blockMs: number; readonly allocatedBytes: number };
+
+export async function measure<T>(work: () => Promise<T>): Promise<Cost & { readonly result: T }> {
+  const profiler = new GCProfiler();
+  const before = getHeapStatistics();
+  let [cpuMs, blockMs, externalBytes] = [0, 0, 0];
+  let [lastCpuMs, lastWallMs] = [processCpuMs(), performance.now()];
+  const endTurn = () => {
+    const [nowCpuMs, nowWallMs] = [processCpuMs(), performance.now()];
+    // CPU time includes V8's background threads, and wall time includes other processes. Each is an upper bound on the main thread's time.
+    const turnMs = Math.min(nowCpuMs - lastCpuMs, nowWallMs - lastWallMs);
+    cpuMs += turnMs;
+    blockMs = Math.max(blockMs, turnMs);
+    if (turnMs > 1) externalBytes = Math.max(externalBytes, getHeapStatistics().external_memory - before.external_memory);
+    [lastCpuMs, lastWallMs] = [nowCpuMs, nowWallMs];
+  };
+  let next = setImmediate(function everyTurn() {
+    endTurn();
+    next = setImmediate(everyTurn);
+  });
+  profiler.start();
+  const result = await work().finally(() => clearImmediate(next));
+  endTurn();
+  let heapBytes = getHeapStatistics().used_heap_size - before.used_heap_size;
+  for (const { beforeGC, afterGC } of profiler.stop().statistics)
+    heapBytes += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
+  return { result, cpuMs, blockMs, allocatedBytes: heapBytes + externalBytes };
+}
+
+function processCpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
+}
