@@ -29,6 +29,7 @@ import { PEER_CONTENT_TYPE, peerPath, VERSIONS_HEADER } from "./paths.ts";
 import { addQueryRoute, type QueryDeps } from "./queries.ts";
 import { createUnverifiedBodyLimit } from "./unproven-bodies.ts";
 import type { WanDelays } from "./wan.ts";
+import { checkLargeReplies } from "./weights.ts";
 
 export type PeerAppDeps = Pick<QueryDeps, "handleQuery"> & {
   readonly replica: Pick<Replica, "handle">;
@@ -154,7 +155,9 @@ function contentOf({ requests }: RequestEnvelope): { readonly instances: readonl
 
 function decode(version: number, body: Uint8Array): RequestEnvelope {
   try {
-    return decodeRequest(version, body);
+    const envelope = decodeRequest(version, body);
+    checkLargeReplies(envelope.requests);
+    return envelope;
   } catch (error) {
     if (error instanceof MalformedError) throw new EpoxyError("badRequest", `malformed message: ${error.message}`);
     throw error;

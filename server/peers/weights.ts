@@ -1,5 +1,6 @@
 /** Which requests to a peer may share a message, and about how many bytes each takes in it. */
 
+import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Deps } from "../../protocol/types.ts";
@@ -21,6 +22,26 @@ const SLOW = new Set<PeerRequest["kind"]>([
 
 export function isSlow(request: PeerRequest): boolean {
   return SLOW.has(request.kind);
+}
+
+/** How many requests with a large reply one message may have. No release sends more, because of `SLOW` and `requestWeight`. */
+const LARGE_REPLIES_MAX: Partial<Record<PeerRequest["kind"], number>> = {
+  snapshotPage: 1,
+  snapshotChanges: 1,
+  downloadInstances: 1,
+  recover: 4,
+  kvGet: 32,
+};
+
+/** Bounds the reply before it is built: a message of some kilobytes could otherwise load gigabytes. @throws EpoxyError badRequest */
+export function checkLargeReplies(requests: readonly PeerRequest[]): void {
+  const counts: typeof LARGE_REPLIES_MAX = {};
+  for (const { kind } of requests) {
+    const most = LARGE_REPLIES_MAX[kind];
+    if (most === undefined) continue;
+    counts[kind] = (counts[kind] ?? 0) + 1;
+    if (counts[kind] > most) throw new EpoxyError("badRequest", `a message may have at most ${most} ${kind} requests: send the others separately`);
+  }
 }
 
 /** A heavier message, or one whose reply may be heavier, is posted. On the stream it would block all others. */
