@@ -1,9 +1,13 @@
+/** No known name is longer. The rest of a given one is ignored, since each of its characters would be compared with each known name. */
+const NAME_CHARACTERS_MAX = 64;
+
 /** The known name that was most likely meant, ignoring case. null: no known name is similar. */
 export function nearestName(given: string, known: readonly string[]): string | null {
   let best: string | null = null;
-  let least = Math.max(1.5, given.length / 3);
+  const short = given.slice(0, NAME_CHARACTERS_MAX).toLowerCase();
+  let least = Math.max(1.5, short.length / 3);
   for (const name of known) {
-    const found = distance(given.toLowerCase(), name.toLowerCase());
+    const found = distance(short, name.toLowerCase());
     if (found >= least) continue;
     best = name;
     least = found;
@@ -13,7 +17,7 @@ export function nearestName(given: string, known: readonly string[]): string | n
 
 /** Describes an unknown name for a message, and shortens it: `"raed" (did you mean read?); known: keys, read`. */
 export function unknownName(given: string, known: readonly string[]): string {
-  const short = given.slice(0, 64);
+  const short = given.slice(0, NAME_CHARACTERS_MAX);
   const near = nearestName(short, known);
   return `${JSON.stringify(short)}${near === null ? "" : ` (did you mean ${near}?)`}; known: ${known.join(", ") || "none"}`;
 }

@@ -88,7 +88,9 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
   return {
     take(chunk) {
       // Not `readline`: from Node 24 on it also ends lines at U+2028, which JSON strings may contain.
-      const lines = `${rest}${decoder.write(chunk)}`.split("\n");
+      const lines = decoder.write(chunk).split("\n");
+      // `rest` is not searched again, which would take quadratic time for a long line.
+      lines[0] = `${rest}${lines[0]}`;
       rest = lines.pop() ?? "";
       return lines.flatMap(takeLine);
     },
