@@ -26,8 +26,9 @@ const MiB = 2 ** 20;
 const NOISE_MS = 40;
 /** Work that is faster than this is not examined for its growth. */
 const LINEAR_MS_PER_MIB = 50;
-/** Four times the size may cost ten times as much. Quadratic work costs sixteen times as much. */
-const GROWTH_MAX = 2.5;
+/** A cost is compared with that of an eighth of the size. Linear work is then 8 times cheaper, and quadratic work 64 times. */
+const SHRINK = 8;
+const GROWTH_MAX = 2.75;
 /** Any request may load a few dozen values. The allowance for each byte covers many small commands, which are the dearest input. */
 const ALLOCATED_MAX = { base: 192 * MiB, perByte: 2_000 };
 const ERROR_BYTES_MAX = 8 * 1024;
@@ -73,7 +74,6 @@ async function sample({ target, report, seed, path }: Field, shape: Shape, size:
     if (prepared === null) return null;
     report.runs++;
     const { result, ...cost } = await measure(prepared.run);
-    if (process.env.TRACE) console.log(Math.round(process.cpuUsage().user/1000), path.join("."), shape.name, size, result.kind, Math.round(cost.cpuMs), Math.round(cost.blockMs), Math.round(cost.allocatedBytes/MiB)); // TRACE
     const least = (figure: keyof Cost) => Math.min(cost[figure], best?.[figure] ?? cost[figure]);
     const bytes = prepared.inputBytes + result.outputBytes;
     best = { ...result, bytes, cpuMs: least("cpuMs"), blockMs: least("blockMs"), allocatedBytes: least("allocatedBytes") };
@@ -103,8 +103,8 @@ async function climb(field: Field, shape: Shape, sizes: readonly number[]): Prom
     let found = await sample(field, shape, size);
     if (found === null) return;
     isRefused = found.kind === "refused";
-    const smaller = (runs: number) => sample(field, shape, Math.ceil(size / 4), runs);
-    let problem = problemOf(found, found.cpuMs > NOISE_MS + (LINEAR_MS_PER_MIB * found.bytes) / MiB ? await smaller(1) : null);
+    const smaller = (runs: number) => sample(field, shape, Math.ceil(size / SHRINK), runs);
+    let problem = problemOf(found, found.cpuMs > NOISE_MS + (LINEAR_MS_PER_MIB * found.bytes) / MiB ? await smaller(2) : null);
     if (problem !== null) {
       found = (await sample(field, shape, size, REPEATS)) ?? found;
       problem = problemOf(found, await smaller(REPEATS));
@@ -125,6 +125,6 @@ function problemOf(found: Sample, smaller: Sample | null): string | null {
   if (allocatedBytes > ALLOCATED_MAX.base + ALLOCATED_MAX.perByte * Math.min(bytes, MiB) + 100 * bytes)
     return `${Math.round(allocatedBytes / MiB)} MiB and ${Math.round(cpuMs)} ms for ${bytes} bytes of input and response`;
   if (smaller === null || smaller.kind !== kind || cpuMs <= NOISE_MS) return null;
-  if (cpuMs / smaller.cpuMs <= GROWTH_MAX * Math.max(4, bytes / smaller.bytes)) return null;
+  if (cpuMs / smaller.cpuMs <= GROWTH_MAX * Math.max(SHRINK, bytes / smaller.bytes)) return null;
   return `superlinear: ${Math.round(cpuMs)} ms for ${bytes} bytes, but ${smaller.cpuMs.toFixed(1)} ms for ${smaller.bytes}`;
 }
