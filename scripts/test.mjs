@@ -10,7 +10,7 @@ import { setup } from "./setup.mjs";
 import { needsPostgres, planStages, selectFiles } from "./test/plan.mjs";
 import { endGroupsOnSignals, runGroup } from "./test/process-group.mjs";
 import { runStage } from "./test/stage.mjs";
-import { findCompose, findHelm, findPgBouncer } from "./tools.mjs";
+import { findCompose, findHelm, findPatroni, findPgBouncer } from "./tools.mjs";
 
 /** @param {string} name */
 const bin = (name) => join(root, "node_modules", ".bin", name);
@@ -21,6 +21,7 @@ const staticChecks = {
   lint: [bin("biome"), "ci", "--colors=off", "."],
   unused: [bin("knip"), "--no-progress"],
   codegen: [process.execPath, join(root, "scripts", "codegen.mjs"), "--check"],
+  "regular expressions": [process.execPath, join(root, "scripts", "check-regexps.mjs")],
 };
 
 const slow = process.argv.includes("--slow");
@@ -53,8 +54,8 @@ for (const stage of planStages(files)) {
 }
 
 const missingPrograms = () =>
-  Object.entries({ pgbouncer: findPgBouncer(), helm: findHelm(), "docker-compose": findCompose() }).flatMap(([name, path]) =>
-    path === null ? name : [],
+  Object.entries({ pgbouncer: findPgBouncer(), patroni: findPatroni(), helm: findHelm(), "docker-compose": findCompose() }).flatMap(
+    ([name, path]) => (path === null ? name : []),
   );
 const missing = slow && total.skipped > 0 ? [...missingTestTools(), ...missingPrograms()] : [];
 if (missing.length > 0) console.log(`Tests that need ${missing.join(", ")} are skipped. To install them: npm run setup -- --test-tools`);
