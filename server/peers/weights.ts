@@ -40,7 +40,8 @@ export function checkLargeReplies(requests: readonly PeerRequest[]): void {
     const most = LARGE_REPLIES_MAX[kind];
     if (most === undefined) continue;
     counts[kind] = (counts[kind] ?? 0) + 1;
-    if (counts[kind] > most) throw new EpoxyError("badRequest", `a message may have at most ${most} ${kind} requests: send the others separately`);
+    if (counts[kind] > most)
+      throw new EpoxyError("badRequest", `a message may have at most ${most} ${kind} requests: send the others separately`);
   }
 }
 

@@ -38,7 +38,9 @@ export async function peerTargets(t: Ending): Promise<Target[]> {
   const examples = [...Object.values(requestExamples), leaseRequest, listedRequest, withinRequest, purgeRequest];
   return Object.keys(requestExamples).map((kind) => ({
     name: `peer ${kind}`,
-    seeds: examples.filter((example) => example.kind === kind).map((example) => ["key" in example ? { ...example, key: LARGE_KEY } : example]),
+    seeds: examples
+      .filter((example) => example.kind === kind)
+      .map((example) => ["key" in example ? { ...example, key: LARGE_KEY } : example]),
     encodingOf: (path) => (path.at(-1) === "kind" ? "fixed" : path.length === 2 ? "text" : "binary"),
     async prepare(requests) {
       if (isChanged) cluster = await stop(cluster).then(start);

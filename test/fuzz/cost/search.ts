@@ -1,7 +1,18 @@
 /** Grows each field of a target's inputs, and looks for a cost that grows faster than the input and the response. */
 import { LARGE_KEY } from "./datacenter.ts";
 import { type Cost, measure } from "./measure.ts";
-import { fieldsOf, type Path, PROBE_SIZE, replaced, type Shape, shapesOf, textShape, textShapes, unknownFields, wrongTypes } from "./shapes.ts";
+import {
+  fieldsOf,
+  type Path,
+  PROBE_SIZE,
+  replaced,
+  type Shape,
+  shapesOf,
+  textShape,
+  textShapes,
+  unknownFields,
+  wrongTypes,
+} from "./shapes.ts";
 
 export type Outcome = {
   readonly outputBytes: number;
@@ -48,11 +59,17 @@ export async function search(target: Target, quick = false): Promise<Report> {
       if (encoding === "fixed" || seen.has(name)) continue;
       seen.add(name);
       const field = { target, report, seed, path };
-      const shapes = [...shapesOf(value), ...(encoding === "binary" ? [] : unknownFields(value)), ...(encoding === "json" ? wrongTypes : [])];
+      const shapes = [
+        ...shapesOf(value),
+        ...(encoding === "binary" ? [] : unknownFields(value)),
+        ...(encoding === "json" ? wrongTypes : []),
+      ];
       if (typeof value === "string") {
         shapes.push(textShape("", "\0"), textShape("", "é"));
         const isProbed = encoding === "text" || (encoding === "json" && !quick);
-        shapes.push(isProbed ? await dearest(field, textShapes(encoding === "text" ? ["", value, ",", '"'] : [value])) : textShape(value, "a"));
+        shapes.push(
+          isProbed ? await dearest(field, textShapes(encoding === "text" ? ["", value, ",", '"'] : [value])) : textShape(value, "a"),
+        );
       }
       for (const shape of shapes)
         await climb(field, shape, quick ? shape.sizes.filter((size) => size <= 64 || size === PROBE_SIZE) : shape.sizes);
