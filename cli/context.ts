@@ -60,7 +60,7 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     };
     // Few attempts, so that the user soon learns that no datacenter responds.
     const client = make({ ...common, maxAttempts: Math.max(4, common.endpoints.length * 2) });
-    const isGiven = (url: string) => common.endpoints.includes(url.replace(/\/+$/, ""));
+    const isGiven = (url: string) => common.endpoints.includes(url.replace(/(?<!\/)\/+$/, ""));
     const at = (url: string) =>
       make({ ...common, endpoints: [url], token: isGiven(url) ? common.token : null, timeoutMs: 3_000, maxAttempts: 1 });
     const timeoutOption = shared.timeout === undefined ? {} : { timeoutMs: common.timeoutMs };
@@ -181,5 +181,5 @@ export function checkUrl(text: string): string {
   const full = /^[a-z]+:\/\//i.test(text) ? text : `http://${text}`;
   if (!URL.canParse(full) || !/^https?:$/.test(new URL(full).protocol))
     throw new UsageError(`${quoteUrl(text)} is not an http:// or https:// address`);
-  return full.replace(/\/+$/, "");
+  return full.replace(/(?<!\/)\/+$/, "");
 }

@@ -32,7 +32,7 @@ const KNOWN = [
   ...["STORE", "REDIS", "FAILOVER", "POSTGRES_BIN", "TEMPORAL", "TEMPORAL_NAMESPACE", "TEMPORAL_UI", "TOKEN", "WAN"],
 ];
 /** Kubernetes sets these variables in every container if there is a service whose name begins with `epoxy`. */
-const OF_A_SERVICE = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
+const OF_A_SERVICE = /_SERVICE_HOST$|(_SERVICE_PORT|_PORT_\d+_(TCP|UDP|SCTP))(_\w|$)/;
 
 /** A warning for each variable that begins with EPOXY_ but is not known. */
 export function unknownVariables(environment: Readonly<Record<string, string | undefined>>): string[] {

@@ -27,7 +27,7 @@ export function parseMember({ name, peerUrl, apiUrl }: Readonly<Record<string, u
  */
 export function parseMemberUrl(value: unknown): string | null {
   if (typeof value !== "string" || value.length > MEMBER_URL_CHARACTERS_MAX || /\p{Surrogate}/u.test(value)) return null;
-  return /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/.test(value) ? value.replace(/\/+$/, "") : null;
+  return /^https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?$/.test(value) ? value.replace(/(?<!\/)\/+$/, "") : null;
 }
 
 export function urlRefusal(field: string): string {

@@ -111,7 +111,7 @@ function adapt(block, enums) {
   if (kind === "type" && scalars.has(name)) return block.replace(/export type (\w+) = .*$/s, "export type $1 = scalars.$1");
   if (kind === "function" && scalars.has(name.replace(/^(read|write)/, ""))) return `export const ${name} = scalars.${name}`;
   if (kind === "enum")
-    return block.replace(/export enum (\w+) \{(.*)\}/s, (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`);
+    return block.replace(/export enum (\w+) \{([^{}]*)\}/, (_all, alias, members) => `export type ${alias} = ${stringsOf(members)}`);
   return nameKinds(cachePayloads(boundLists(block, name), name), name.replace(/^(read|write)/, ""))
     .replace(/\b(\w+)\.([A-Z]\w*)\b/g, (all, alias, member) => (enums.has(alias) ? `"${member.toLowerCase()}"` : all))
     .replace(/\b(u?int)Safe\b/g, "number")
@@ -191,7 +191,7 @@ function schemaOf(name) {
  * @param {string} more
  */
 function extend(schema, more) {
-  const [head, ...parts] = more.split(/^type More(\w+) union \{\n(.*?)\n\}\n/gms);
+  const [head, ...parts] = more.split(/^type More(\w+) union \{\n([^{}]*)\n\}\n/gm);
   let [extended, before] = [schema, head];
   for (let at = 0; at < parts.length; at += 3) {
     const [name, members, after] = parts.slice(at, at + 3);

@@ -27,6 +27,6 @@ export function readOptions(program, options) {
 
 /** @param {string} program */
 function headComment(program) {
-  const [, comment = ""] = /\/\*\*(.*?)\*\//s.exec(readFileSync(fileURLToPath(program), "utf8")) ?? [];
+  const [, comment = ""] = readFileSync(fileURLToPath(program), "utf8").split(/\/\*\*|\*\//, 2);
   return comment.replace(/^ \* ?/gm, "").trim();
 }

@@ -8,7 +8,7 @@ const longLine = { head: 150, tail: 250 };
 /** Pino logs levels as numbers. */
 const levels: Readonly<Record<string, string>> = { 10: "trace", 20: "debug", 30: "info", 40: "warn", 50: "error", 60: "fatal" };
 /** Stack frames of Node and Go, and the last line of a Node crash. */
-const noise = /^\s+at |^\t|^goroutine \d|^[\w./-]+\.[\w.()*]+\(.*\)$|^Node\.js v\d|^\s*$/;
+const noise = /^\s+at |^\t|^goroutine \d|^[\w/-]+\.[\w./-]*\(.*\)$|^Node\.js v\d|^\s*$/;
 /** The first line of an error of Epoxy, Node, Temporal or a database. Redis marks warnings and errors with `#`. */
 const errorStart =
   /^(epoxy|warn|error|fatal|panic): |^\w*Error\b|\blevel=ERROR\b|\b(FATAL|PANIC)\b|^initdb: error|^\d+:[A-Z] .* # (?!WARNING)/;

@@ -68,7 +68,7 @@ function listProcesses() {
     process.platform === "linux"
       ? readdirSync("/proc")
           .filter((name) => /^\d+$/.test(name))
-          .map((name) => readOrEmpty(`/proc/${name}/stat`).replace(/\(.*\)/s, ""))
+          .map((name) => readOrEmpty(`/proc/${name}/stat`).replace(/^(\d+ )\(.*\)/s, "$1"))
       : (spawnSync("ps", ["-A", "-o", "pid=", "-o", "state=", "-o", "ppid="], { encoding: "utf8" }).stdout ?? "").split("\n");
   return rows.flatMap((row) => {
     const [pid, state, parent] = row.trim().split(/\s+/);

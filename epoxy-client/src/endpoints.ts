@@ -38,7 +38,7 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   async function probe(url: string): Promise<Health> {
     const startMs = runtime.nowMs();
     try {
-      const sent = { method: "GET", url: `${url.replace(/\/+$/, "")}/readyz`, headers: cluster.headers() } as const;
+      const sent = { method: "GET", url: `${url.replace(/(?<!\/)\/+$/, "")}/readyz`, headers: cluster.headers() } as const;
       const { status, headers } = await exchange(ports, { ...sent, timeoutMs: probeMs.timeout, graceMs: 0, signal: closing.signal });
       roundTripMs.set(url, runtime.nowMs() - startMs);
       orders.clear();

@@ -28,7 +28,7 @@ const largeMax = 1_000;
 
 export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
   const { agent, runtime } = ports;
-  const base = endpoint.replace(/\/+$/, "");
+  const base = endpoint.replace(/(?<!\/)\/+$/, "");
   const newGroup = (): Group => ({ members: [], chars: 0, abort: () => undefined });
   /** Requests whose last response was large. */
   const large = new Set<string>();

@@ -163,7 +163,7 @@ async function* open(
   const cancel = onAbort(signal, () => leaving.abort());
   const sinceRequestMs = transport.runtime.stopwatch();
   try {
-    const at = `${url.replace(/\/+$/, "")}/v1/watch?${queryOf({ prefix, key, previous: flagOf("previous"), progress: flagOf("progress"), after })}`;
+    const at = `${url.replace(/(?<!\/)\/+$/, "")}/v1/watch?${queryOf({ prefix, key, previous: flagOf("previous"), progress: flagOf("progress"), after })}`;
     const { body, ...head } = await transport.agent.openStream({ url: at, headers, headersMs: waitMs, signal: leaving.signal });
     transport.cluster.served(head);
     if (transport.cluster.isOther(head.headers)) throw otherCluster({ ...head, endpoint: url }, { effect: "read" });

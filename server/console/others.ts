@@ -248,5 +248,5 @@ async function jsonAt(agent: Agent, url: string, options: Omit<Dispatcher.Reques
 }
 
 function under(base: string, path: string): string {
-  return `${base.replace(/\/+$/, "")}${path}`;
+  return `${base.replace(/(?<!\/)\/+$/, "")}${path}`;
 }

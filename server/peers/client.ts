@@ -152,7 +152,7 @@ async function destroy(link: PeerConnection, reason: string): Promise<void> {
 
 function openLink(url: string, to: ReplicaId | 0, deps: HttpPeersDeps, hasStreams: boolean): PeerConnection {
   const { origin, pathname } = new URL(url);
-  const basePath = pathname.replace(/\/+$/, "");
+  const basePath = pathname.replace(/(?<!\/)\/+$/, "");
   const openPool = () =>
     new Pool(origin, {
       connections: fixedLimits.peerConnectionsMax,

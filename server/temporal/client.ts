@@ -217,7 +217,7 @@ async function queryReconfiguration(
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
     const { generation, phase, since, detail, replicas } = await handle.query(messages.reconfiguration);
-    const base = uiUrl?.replace(/\/+$/, "");
+    const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
     const workflowUrl =
       base === undefined ? null : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
     return { generation, phase: phase === "freezing" ? await finerPhase(handle) : phase, since, detail, workflowUrl, replicas };

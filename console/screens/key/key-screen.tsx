@@ -68,7 +68,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
   );
   return (
     <>
-      <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/[^/]+$/, ""))} isCurrent={false} />
+      <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/(?<![^/])[^/]+$/, ""))} isCurrent={false} />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
       <ErrorNotice error={live.error} />
       {state === undefined && live.error === null && <Empty>Loading…</Empty>}

@@ -40,7 +40,7 @@ export function isPostgresUrl(text: string): boolean {
 /** @throws EpoxyError badRequest saying what is wrong, without the password */
 export function parsePostgresUrl(text: string): PostgresAddress {
   const [, authority, rest = ""] = /^postgres(?:ql)?:\/\/([^/?#]*)(.*)$/is.exec(text) ?? [];
-  if (rest.includes("@") && (!authority?.includes("@") || !/^[^@#]*\?[^#]*$/.test(rest)))
+  if (rest.includes("@") && (!authority?.includes("@") || !/^[^@#?]*\?[^#]*$/.test(rest)))
     throw refused('has a "/", "?" or "#" in its user or password: write them as %2F, %3F and %23');
   if (authority?.split("@").at(-1)?.includes(",")) throw refused("names several hosts: give one address that always leads to the primary");
   // libpq allows a user without a host, for Unix sockets. The URL class does not.

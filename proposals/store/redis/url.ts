@@ -16,7 +16,7 @@ export function parseRedisUrl(text: string): RedisAddress {
   if (hasUnescapedDelimiter(full)) throw refused('has a "/", "?" or "#" in its user or password: write them as %2F, %3F and %23');
   if (url === null || !(/^rediss?:\/\//i.test(full) || path !== undefined)) throw refused("must be a URL like redis://127.0.0.1:6379");
   const query = (name: string) => url.searchParams.get(name) || undefined;
-  const named = path === undefined ? /^\/*(.*?)\/*$/.exec(url.pathname)?.[1] : "";
+  const named = path === undefined ? url.pathname.replace(/^\/+|(?<!\/)\/+$/g, "") : "";
   const db = named || query("db") || "0";
   if (!/^\d+$/.test(db))
     throw refused(`names the database ${JSON.stringify(db.slice(0, 40))}: it must be a number, as in redis://127.0.0.1:6379/0`);
@@ -37,7 +37,7 @@ export function parseRedisUrl(text: string): RedisAddress {
 /** Whether the user or password has an unescaped `/`, `?` or `#`. That ends the URL's authority, so the `@` comes after it. */
 function hasUnescapedDelimiter(text: string): boolean {
   const [, behind = ""] = /^rediss?:\/\/[^/?#]*(.*)$/is.exec(text) ?? [];
-  return behind.includes("@") && !/^[^@#]*[?&](username|password|connectionName)=[^#]*$/.test(behind);
+  return behind.includes("@") && (behind.includes("#") || !/^[^@]*[?&](username|password|connectionName)=/.test(behind));
 }
 
 function decoded(part: string): string {
