@@ -40,8 +40,10 @@ export function parseMatrix(text: string): Matrix {
 function matrixOf(entries: Readonly<Record<string, unknown>>): Matrix {
   const found = new Map<string, Map<string, number>>();
   const add = (a: string, b: string, value: unknown) => {
-    if (typeof value !== "number" || !(value >= 0 && value <= 10_000))
-      throw new LabInputError(`the round trip of ${a}-${b} must be milliseconds in [0, 10000], not ${JSON.stringify(value)}`);
+    if (typeof value !== "number" || !(value >= 0 && value <= 10_000)) {
+      const given = typeof value === "object" && value !== null ? "a list or an object" : shortened(JSON.stringify(value));
+      throw new LabInputError(`the round trip of ${shortened(a)}-${shortened(b)} must be milliseconds in [0, 10000], not ${given}`);
+    }
     for (const name of [a, b]) if (!found.has(name)) found.set(name, new Map());
     const before = found.get(a)?.get(b) ?? found.get(b)?.get(a) ?? value;
     if (Math.abs(before - value) > Math.max(measuredApart.ms, measuredApart.share * before))
@@ -56,11 +58,15 @@ function matrixOf(entries: Readonly<Record<string, unknown>>): Matrix {
     const [a, b, ...more] = name.split("-");
     if (!a || !b || more.length > 0)
       throw new LabInputError(
-        `${JSON.stringify(name)} is not two regions joined by "-"; regions with hyphens are written {"us-east-1": {"eu-west-1": 70}}`,
+        `${JSON.stringify(shortened(name))} is not two regions joined by "-"; regions with hyphens are written {"us-east-1": {"eu-west-1": 70}}`,
       );
     add(a, b, value);
   }
   return { regions: [...found.keys()], roundTripsMs: found };
+}
+
+function shortened(text: string): string {
+  return text.slice(0, 64);
 }
 
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
