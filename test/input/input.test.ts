@@ -111,6 +111,7 @@ test("the nearest name", () => {
     ["naem", "NAME"],
     ["loglevel", "logLevel"],
     ["FOO", null],
+    [`${"x".repeat(100_000)}REDIS`, null],
     ["", null],
   ];
   for (const [given, near] of cases) assert.equal(nearestName(given, known), near, given);
