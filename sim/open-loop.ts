@@ -50,8 +50,8 @@ const ROUND_TRIP_MS_MIN = 100;
 
 export function drawLoad(rng: Rng): Load {
   return {
-    rate: rng.pick([4, 10, 24]),
-    faultyRate: rng.chance(0.1) ? 3 : 0.5,
+    rate: rng.pick([3, 3, 6, 10, 24]),
+    faultyRate: rng.chance(0.1) ? 2 : 0.5,
     isBatched: rng.chance(0.3),
     hotKeys: rng.pick([1, 1, 1, 3]),
     // Peers refuse each other's messages at a difference of 60 s.

@@ -1,4 +1,5 @@
 /** Overrides the server's limits during a run, to skip slow, uninteresting work and to make small amounts of data span several pages. */
+import { defaultLimits } from "../protocol/limits.ts";
 import type { Rng } from "./random.ts";
 import type { World } from "./world.ts";
 
@@ -26,6 +27,9 @@ const LIMITS = {
 /** In runs with skipped hours, one hour of idempotency records is closed per second. Purge days need the newest closed hour too. */
 const HOURLY = { bucketsEveryMs: 1_000 } as const;
 const DAILY = { ...HOURLY, purgeDayHours: 2, purgeEveryMs: 300 } as const;
+
+/** An open-loop load has many more instances in flight, and its snapshots have more records. */
+const UNDER_LOAD = { lagMax: defaultLimits.lagMax, snapshotPageEntries: 32, snapshotChangesEntries: 64 } as const;
 
 /** Page sizes. Some runs make them small, so that there are several pages. */
 const PAGES = [
@@ -57,13 +61,11 @@ export function tune(
   { rng, keepsStacks, isLowBandwidth = false, hoursPass = false, daysPass = false, hasLoad = false }: Tuning,
 ): () => void {
   const { stackTraceLimit } = Error;
-  const { lagMax } = limits;
   const pages = rng === null ? [] : PAGES.filter(() => rng.chance(PAGE_CHANCE)).map((name) => [name, rng.between(3, 12)]);
   const sizes = isLowBandwidth ? SIZES.map((name) => [name, limits[name] / SMALL]) : [];
   Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, daysPass ? DAILY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
   if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
-  // Under an open-loop load, more instances are in flight than the small limit allows.
-  if (hasLoad) limits.lagMax = lagMax;
+  if (hasLoad) Object.assign(limits, UNDER_LOAD);
   // Stack traces of rejected requests are never read, and capturing them takes a tenth of the time.
   if (!keepsStacks) Error.stackTraceLimit = 0;
   return () => {

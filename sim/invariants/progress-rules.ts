@@ -11,7 +11,8 @@ const GRACE_MS = 5_000;
 const ROUND_TRIPS_MAX = 10;
 /** The requests of this many round trips are checked. The load goes on until all of them have finished. */
 const CHECKED_ROUND_TRIPS = 5;
-const READ_EVERY_MS = 500;
+const TICK_MS = 100;
+const READ_EVERY_TICKS = 5;
 const COLD_KEY = "cold" as Key;
 
 type Dependencies = {
@@ -25,7 +26,7 @@ type Dependencies = {
 /** Called when the faults end. Stops the load once it is done. */
 export async function verifyProgress({ world, load, voters, isSettled }: Dependencies): Promise<void> {
   load.resetClocks();
-  while (world.violation === null && !isSettled()) await pause(world, 100);
+  while (world.violation === null && !isSettled()) await pause(world, TICK_MS);
   const roundTripMs = load.roundTripMs();
   const boundMs = ROUND_TRIPS_MAX * roundTripMs;
   const fromMs = world.schedule.nowMs() + GRACE_MS;
@@ -52,9 +53,9 @@ export async function verifyProgress({ world, load, voters, isSettled }: Depende
   }
 
   world.schedule.after(GRACE_MS, () => load.observe((datacenter, request) => void checkRequest(datacenter, request)));
-  while (world.violation === null && (world.schedule.nowMs() < untilMs || pending > 0)) {
-    for (const server of voters().flatMap((datacenter) => running(datacenter))) void checkRead(server);
-    await pause(world, READ_EVERY_MS);
+  for (let tick = 0; world.violation === null && (world.schedule.nowMs() < untilMs || pending > 0); tick++) {
+    if (tick % READ_EVERY_TICKS === 0) for (const server of voters().flatMap((datacenter) => running(datacenter))) void checkRead(server);
+    await pause(world, TICK_MS);
   }
   load.stop();
 }
