@@ -32,6 +32,12 @@ test("a dead holder does not retry its lease grant", async () => {
   assert.equal(violation, null);
 });
 
+test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 --load`, async (t) => {
+  const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
+  assert.equal(code, 0, output);
+  assert.match(output, /round trips: 1 [1-9]/);
+});
+
 describe("one seed is one run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
