@@ -10,32 +10,24 @@ import { refuseUnstorableLeases } from "./permissions.ts";
 const NEVER_GRANTED = "0".repeat(32) as LeaseId;
 
 type Attach = Extract<SimpleCommand, { kind: "attach" }>;
-type KeyStates = ReadonlyMap<Key, KeyState | null>;
 type Dependencies = {
   readonly cluster: Pick<ClusterStatus, "assertSupportsLeases" | "leasePrefix">;
   readonly keyCounts: Pick<KeyCounts, "add">;
 };
 
 export function createLeaseAdmission(ports: Pick<Ports, "store" | "permissions">, parts: Dependencies): LeaseAdmission {
-  /** What `checkLimits` read for each request, because `withoutForeignLeases` is synchronous. */
-  const statesOf = new WeakMap<readonly Command[], KeyStates>();
   const isForeign = ({ lease }: Attach) => !lease.startsWith(parts.cluster.leasePrefix());
   return {
     usesLeases,
     checkPermissions: (commands, timeoutMs) => refuseUnstorableLeases(ports, commands, timeoutMs),
-    async checkLimits(commands) {
-      await checkLimits(parts, commands);
+    checkLimits: (commands) => checkLimits(parts, commands),
+    async withoutForeignLeases(commands) {
       const keys = [...new Set(attachesOf(commands).flatMap((command) => (isForeign(command) ? [command.key] : [])))];
-      if (keys.length === 0) return;
+      if (keys.length === 0) return commands;
       const states = await ports.store.read("value", keys);
-      statesOf.set(commands, new Map(keys.map((key, i) => [key, states[i] ?? null])));
-    },
-    withoutForeignLeases(commands) {
-      if (!usesLeases(commands)) return commands;
+      const stateOf = new Map(keys.map((key, i) => [key, states[i]]));
       const replace = <C extends Command | SimpleCommand>(command: C): C | Attach =>
-        command.kind === "attach" && isForeign(command)
-          ? onlyAsRewrite(command, statesOf.get(commands)?.get(command.key) ?? null)
-          : command;
+        command.kind === "attach" && isForeign(command) ? onlyAsRewrite(command, stateOf.get(command.key) ?? null) : command;
       return commands.map((command) =>
         command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command),
       );

@@ -29,8 +29,8 @@ export type LeaseAdmission = {
   checkPermissions(commands: readonly Command[], timeoutMs: number): Promise<void>;
   /** @throws EpoxyError notReady in a cluster of an older format, tooLarge for a lease with too many keys */
   checkLimits(commands: readonly Command[]): Promise<void>;
-  /** Makes a lease from before a restore look expired to commands that attach keys to it. */
-  withoutForeignLeases(commands: readonly Command[]): readonly Command[];
+  /** Makes a lease from before a restore look expired to commands that attach new keys to it. */
+  withoutForeignLeases(commands: readonly Command[]): Promise<readonly Command[]>;
 };
 
 type Dependencies = {
@@ -129,7 +129,7 @@ function refuseEarly(ctx: Context): void {
 }
 
 async function makeEntry(parts: Dependencies, { commands: requested, idempotencyKey }: ProposeInput): Promise<Entry> {
-  const commands = parts.leaseAdmission.withoutForeignLeases(requested);
+  const commands = parts.leaseAdmission.usesLeases(requested) ? await parts.leaseAdmission.withoutForeignLeases(requested) : requested;
   if (idempotencyKey === null) return { commands, idempotency: null };
   return {
     commands,
