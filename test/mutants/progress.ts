@@ -10,7 +10,7 @@ export const progress: readonly Mutant[] = [
     "proposals/write/propose.ts",
     "parts.medianClock.nowMs()",
     "ctx.clock.wallMs()",
-    "proposals/progress.slow: offsets of 0, -500",
+    "proposals/progress.slow: 53b: clock offsets",
   ),
   mutant(7, "53c: no request is held back", BACKPRESSURE, "named.length === 0", "true", "proposals/progress.slow: within 8 round trips"),
   mutant(

@@ -11,7 +11,8 @@ import { LOG_LEVELS } from "../../server/telemetry/log.ts";
 import { connectionSettings } from "../../server/temporal/connection.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-const page = textOf("docs/configuration.md");
+// The table of that section has the parameters of a PostgreSQL URL, which are no settings.
+const page = textOf("docs/configuration.md").replace(/^### TLS to PostgreSQL\n\n(\|.*\n)+/m, "");
 const codes = (cell: string) => [...cell.matchAll(/`([^`]+)`/g)].map(([, code]) => code as string);
 const rows = page
   .split("\n")
