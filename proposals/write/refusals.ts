@@ -18,7 +18,8 @@ export function nothingProposed(ctx: Context, { heldBy, ...options }: ErrorOptio
   }
   if (heldBy != null) {
     const why = `instance ${instanceName(heldBy)}, an earlier proposal on these keys, did not finish in time`;
-    return new EpoxyError("overloaded", `${why}: try again in a moment; nothing was proposed`);
+    // Not 429: the instance may be stuck only here, so the client should fail over, and not throttle its writes to other keys.
+    return new EpoxyError("notReady", `${why}: try again, or use another datacenter; nothing was proposed`);
   }
   return new EpoxyError("notReady", "this replica's store did not respond in time; nothing was proposed", {}, options);
 }

@@ -1,8 +1,10 @@
 /** PROPOSAL 53c: which requests an overdue instance holds back, and for how long. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, formed, set } from "../support/virtual-cluster.ts";
+import { codeOf, set } from "../support/virtual-cluster.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const { sleep } = virtualClock;
 const add = (key) => ({ kind: "add", key, delta: 1n });
@@ -11,7 +13,7 @@ const OVERDUE_MS = 400;
 
 /** A cluster in which `stall` leaves an instance of datacenter 2 undecided at datacenter 1 until it is released. */
 async function stalling(t) {
-  const cluster = await formed(t);
+  const { cluster, urlOf } = await virtualDatacenters(t);
   const stalled = new Set();
   let isStalling = false;
   cluster.intercept(({ from, to, request }) => {
@@ -27,7 +29,7 @@ async function stalling(t) {
     await sleep(10);
     return () => stalled.delete(instance);
   }
-  return { cluster, stall };
+  return { cluster, urlOf, stall };
 }
 
 test("a held-back write is proposed once the overdue instance is executed, and never after its timeout", async (t) => {
@@ -37,7 +39,7 @@ test("a held-back write is proposed once the overdue instance is executed, and n
   await sleep(OVERDUE_MS);
   const patient = cluster.propose(1, set("hot", "patient"));
   await assert.rejects(cluster.propose(1, set("hot", "impatient"), 200), {
-    code: "overloaded",
+    code: "notReady",
     message: /^instance 2\.\d+, an earlier proposal on these keys, did not finish in time.*nothing was proposed$/,
   });
   assert.equal(await cluster.read(3, "hot"), "first");
@@ -54,7 +56,7 @@ test("requests that do not conflict with the overdue instance pass, also from th
   const first = cluster.propose(1, { kind: "get", key: "counter" });
   await sleep(OVERDUE_MS);
   const commands = [set("counter", "0"), set("cold", "v"), set("other", "v")];
-  assert.deepEqual(await Promise.all(commands.map((command) => codeOf(cluster.propose(1, command, 100)))), ["overloaded", "none", "none"]);
+  assert.deepEqual(await Promise.all(commands.map((command) => codeOf(cluster.propose(1, command, 100)))), ["notReady", "none", "none"]);
   release();
   await first;
 });
@@ -75,4 +77,46 @@ test("a request is not held back by an instance that became a dependency after i
   assert.equal(await cluster.read(3, "b"), "both");
   releaseB();
   await Promise.all(writes);
+});
+
+test("a client whose write was held back until its timeout fails over to a datacenter that can execute it", async (t) => {
+  const { cluster, urlOf, stall } = await stalling(t);
+  const release = await stall(set("hot", "stalled"));
+  const first = cluster.propose(1, set("hot", "first"));
+  await sleep(OVERDUE_MS);
+  const client = virtualClient(t, { endpoints: [urlOf(1), urlOf(3)], timeoutMs: 2_000 });
+  const codes = [await codeOf(client.put("hot", "held")), await codeOf(client.put("hot", "elsewhere"))];
+  release();
+  await first;
+  assert.deepEqual(codes, ["notReady", "none"]);
+});
+
+test("writes that are held back do not make their client throttle its writes to other keys", async (t) => {
+  const { cluster, urlOf, stall } = await stalling(t);
+  const release = await stall(set("hot", "stalled"));
+  const first = cluster.propose(1, set("hot", "first"));
+  await sleep(OVERDUE_MS);
+  const client = virtualClient(t, { endpoints: [urlOf(1)], timeoutMs: 1_000 });
+  const writeHot = () => Promise.all(Array.from({ length: 20 }, () => codeOf(client.put("hot", "held"))));
+  await writeHot();
+  const held = writeHot();
+  await sleep(10);
+  const cold = await codeOf(client.put("cold", "v", { timeoutMs: 500 }));
+  await held;
+  release();
+  await first;
+  assert.equal(cold, "none");
+});
+
+test("a held-back write fails at once when its server stops", async (t) => {
+  const { cluster, stall } = await stalling(t);
+  await stall(set("hot", "stalled"));
+  const first = codeOf(cluster.propose(1, set("hot", "first")));
+  await sleep(OVERDUE_MS);
+  const held = codeOf(cluster.propose(1, set("hot", "held")));
+  await sleep(100);
+  const startMs = virtualClock.monotonicMs();
+  await cluster.process(1).stop();
+  assert.deepEqual(await Promise.all([first, held]), ["outcomeUnknown", "notReady"]);
+  assert.ok(virtualClock.monotonicMs() - startMs < 5_000);
 });
