@@ -1,5 +1,4 @@
 /** Overrides the server's limits during a run, to skip slow, uninteresting work and to make small amounts of data span several pages. */
-import { defaultLimits } from "../protocol/limits.ts";
 import type { Rng } from "./random.ts";
 import type { World } from "./world.ts";
 
@@ -29,7 +28,7 @@ const HOURLY = { bucketsEveryMs: 1_000 } as const;
 const DAILY = { ...HOURLY, purgeDayHours: 2, purgeEveryMs: 300 } as const;
 
 /** An open-loop load has many more instances in flight, and its snapshots have more records. */
-const UNDER_LOAD = { lagMax: defaultLimits.lagMax, snapshotPageEntries: 32, snapshotChangesEntries: 64 } as const;
+const UNDER_LOAD = { lagMax: 10_000, snapshotPageEntries: 32, snapshotChangesEntries: 64 } as const;
 
 /** Page sizes. Some runs make them small, so that there are several pages. */
 const PAGES = [

@@ -15,15 +15,21 @@ async function stage(t: TestContext) {
   const { replica, store } = cluster.process(1);
   const streams = new Set<{ destroy(): void }>();
   let status: number | null = null;
+  let onOpened = () => {};
+  const opened = new Promise<void>((resolve) => {
+    onOpened = resolve;
+  });
   const { url } = await virtualServer(t, { replica, store }, (app) =>
     app.addHook("onRequest", async (request, reply) => {
       if (!request.url.startsWith("/v1/watch")) return;
       if (status !== null) return reply.code(status).send({ error: { code: status === 403 ? "forbidden" : "notReady", message: "no" } });
       streams.add(reply.raw);
+      onOpened();
     }),
   );
   return {
     client: virtualClient(t, { endpoints: [url] }),
+    opened,
     respondWith(next: number | null) {
       status = next;
       for (const stream of streams) stream.destroy();
@@ -43,8 +49,10 @@ for (const [what, status, exitCode, args, keys] of [
   ["an outage of a watch with a command", 503, 4, ["--", "true"], []],
 ] as const)
   test(`after ${what}, the printed position yields the first missed change`, async (t) => {
-    const { client, watch, respondWith } = await stage(t);
+    const { client, opened, watch, respondWith } = await stage(t);
     const watching = watch(...args);
+    // The command loads its modules in real time, which the virtual clock does not wait for.
+    await opened;
     await virtualClock.sleep(1_000);
     for (const key of keys) await client.put(key, "1");
     await virtualClock.sleep(1_000);
