@@ -45,6 +45,7 @@ export function registerProcessCommands(program: Command): void {
   withMetricsListen(withSettings(program.command("start")))
     .description("run a datacenter's server and worker as one service, and restart them if they crash")
     .addOption(new Option("--child <role>").choices(ROLES).hideHelp())
+    .addOption(new Option("--awaits-files").hideHelp())
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy start --config /etc/epoxy/epoxy.json\n  epoxy start --name paris --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233",

@@ -6,8 +6,10 @@ import type { Service } from "../start/service.ts";
 /** A terminal sends Ctrl-C to npm and to its children, and npm sends it to them again. Only a later signal is a second one. */
 const SAME_CTRL_C_MS = 1_000;
 
-export async function start({ child, ...flags }: Flags & { readonly child?: Role }): Promise<void> {
-  if (child !== undefined) return (await import("../start/child.ts")).runChild(child, flags);
+type Options = Flags & { readonly child?: Role; readonly awaitsFiles?: boolean };
+
+export async function start({ child, awaitsFiles = false, ...flags }: Options): Promise<void> {
+  if (child !== undefined) return (await import("../start/child.ts")).runChild(child, flags, awaitsFiles);
   let service: Service | null = null;
   let interruptedMs = Number.NEGATIVE_INFINITY;
   const onSignal = (signal: NodeJS.Signals) => {

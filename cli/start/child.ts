@@ -8,11 +8,13 @@ import type { Lifecycle } from "../../server/stop-on-signals.ts";
 import { exit, UsageError } from "../exit.ts";
 import type { FromChild, PassedFiles, Role, ToChild } from "./messages.ts";
 
-export async function runChild(role: Role, flags: Flags): Promise<void> {
+export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): Promise<void> {
   if (process.send === undefined) throw new UsageError(`--child is internal to epoxy start: run \`epoxy ${role}\` instead`);
   const lifecycle = followSupervisor();
-  const { files } = await new Promise<PassedFiles>((resolve) => process.once("message", resolve));
-  for (const [path, content] of Object.entries(files)) keep(path, Buffer.from(content, "base64"));
+  if (awaitsFiles) {
+    const { files } = await new Promise<PassedFiles>((resolve) => process.once("message", resolve));
+    for (const [path, content] of Object.entries(files)) keep(path, Buffer.from(content, "base64"));
+  }
   try {
     const { settingsOf } = await import("../commands/config.ts");
     const load = () => settingsOf(flags, role);

@@ -13,7 +13,10 @@ export type Role = (typeof ROLES)[number];
  */
 export type ToChild = "reload" | "drain" | "stop";
 
-/** The first message to a child: the content, in base64 and by path, of the files that only the supervisor can read, such as pipes. */
+/**
+ * The first message to a child with `--awaits-files`: the content, in base64 and by path, of the files that only the supervisor can read,
+ * such as pipes. It is optional, because after an upgrade or rollback in place a supervisor restarts children of another release.
+ */
 export type PassedFiles = { readonly files: Readonly<Record<string, string>> };
 
 export type FromChild =

@@ -8,7 +8,9 @@ import type { Child, ChildEvents } from "./supervisor.ts";
 
 /** @param onLine gets whole lines. If the children wrote to one pipe themselves, long lines could interleave. */
 export function spawnChild(role: Role, flags: Flags, passed: PassedFiles, events: ChildEvents, onLine: (line: string) => void): Child {
-  const child = spawn(process.execPath, [...process.execArgv, launcher, "start", "--child", role, ...argumentsOf(flags)], {
+  const hasFiles = Object.keys(passed.files).length > 0;
+  const args = ["start", "--child", role, ...(hasFiles ? ["--awaits-files"] : []), ...argumentsOf(flags)];
+  const child = spawn(process.execPath, [...process.execArgv, launcher, ...args], {
     stdio: ["ignore", "pipe", "pipe", "ipc"],
     // In its own process group, so that Ctrl-C reaches only the supervisor, which stops the children in order.
     detached: true,
@@ -23,7 +25,7 @@ export function spawnChild(role: Role, flags: Flags, passed: PassedFiles, events
   child.once("close", (code, signal) => events.onExit(spawnError ?? signal ?? `exit code ${code}`));
   // A send fails only if the child is exiting, which `close` reports.
   const send = (message: ToChild | PassedFiles) => void (child.connected && child.send(message, () => undefined));
-  send(passed);
+  if (hasFiles) send(passed);
   return { pid: child.pid, send, kill: () => void child.kill("SIGKILL") };
 }
 

@@ -184,3 +184,13 @@ test("a port in use and a wrong identity end the service with the cause, at ever
     assert.match(service.log().at(-1)?.msg ?? "", cause);
   }
 });
+
+// After an upgrade in place, the running supervisor restarts its children from the new files.
+test("a child starts under the supervisor of an earlier release, which passes it no files", async (t) => {
+  const child = spawn(process.execPath, [launcher, "start", "--child", "server", "--config=/no/such/file"], {
+    stdio: ["ignore", "ignore", "ignore", "ipc"],
+  });
+  t.after(() => child.kill("SIGKILL"));
+  const [{ cause }] = await once(child, "message", { signal: AbortSignal.timeout(hangTimeoutMs) });
+  assert.match(cause, /\/no\/such\/file/);
+});
