@@ -10,6 +10,8 @@ import { openStore, retried, type Test } from "./stores.ts";
 const env = { EPOXY_STORE: "", EPOXY_REDIS: "", REDIS_URL: "", EPOXY_FAILOVER: "" };
 
 export const acceptTimeline = (url: string, ...more: string[]) => runCli(["accept-timeline", "--store", url, ...more], { env });
+/** As the guide runs it, with the store in the environment. */
+export const acceptTimelineFromEnv = (url: string) => runCli(["accept-timeline"], { env: { ...env, EPOXY_STORE: url } });
 
 /** @param urls the stores by datacenter. The other datacenters have theirs in memory */
 export async function formReplicas(t: Test, urls: Readonly<Record<number, string>>) {

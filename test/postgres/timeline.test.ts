@@ -13,7 +13,7 @@ import { sql, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby } from "../support/postgres-standby.ts";
 import { set } from "../support/virtual-cluster.ts";
-import { acceptTimeline, formReplicas } from "./replicas.ts";
+import { acceptTimeline, acceptTimelineFromEnv, formReplicas } from "./replicas.ts";
 import {
   assertRefusedAtStart,
   assertRefusedBy,
@@ -51,7 +51,7 @@ test("after accept-timeline, running and starting processes continue, also after
   await failOver();
   await assertRefusedBy([store], refusals.promoted);
 
-  const { code, stdout } = await acceptTimeline(url);
+  const { code, stdout } = await acceptTimelineFromEnv(url);
   assert.deepEqual([code, stdout.split("\n")[0]], [0, "Accepted timeline 2 in place of 1."]);
   assert.equal(await retried(() => versionOf(store)), 1);
   assert.equal(store.counter(), 1, "the counter that the voters compare has moved");
