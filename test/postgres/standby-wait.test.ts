@@ -1,12 +1,13 @@
 /** With `failover=synchronous`, a standby that is named is not enough: commits must be seen to wait for it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { StoreInDoubt } from "../../proposals/ports.ts";
 import { oldReleaseWarnings } from "../../proposals/store/postgres/checks.ts";
 import { increment } from "../proposals/store-harness.ts";
 import { noCitus, startCitus } from "../support/citus.ts";
 import { noPgBouncer, startPgBouncer } from "../support/pgbouncer.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
-import { alterSystem, sql, sqlValue } from "../support/postgres-admin.ts";
+import { alterSystem, connectTo, sql, sqlValue } from "../support/postgres-admin.ts";
 import { startStandby } from "../support/postgres-standby.ts";
 import {
   assertOnly,
@@ -107,6 +108,20 @@ for (const [name, skip, urlOf] of [
     }
     assert.deepEqual(states, [true, true]);
   });
+
+test("a commit is not reported as refused if the check of its wait runs into a lock timeout", async (t) => {
+  const { primary, standby, url } = await setUp(t);
+  await standby.makeSynchronous();
+  const admin = await connectTo(primary.adminUrl);
+  t.after(() => admin.end());
+  const store = await openStore(t, url, { onStateChange: (isReachable) => void (isReachable || admin.query("ROLLBACK").catch(() => {})) });
+  await retried(() => store.transact(increment("n")));
+  // After this reload, the next commit is followed by a probe, which reads the locked view.
+  await alterSystem(primary, "lock_timeout", "100ms");
+  await admin.query("BEGIN; SET LOCAL lock_timeout = 0; ALTER VIEW pg_stat_activity SET (security_barrier = false)");
+  await store.transact(increment("n")).catch((error) => assert.ok(error instanceof StoreInDoubt, error));
+  assert.equal(await retried(() => versionOf(store)), 2);
+});
 
 test("the wait is verified under another role and without track_activities, and a missing privilege is named", async (t) => {
   const { primary, standby, url } = await setUp(t);

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Connection, Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
+import { explain, Refusal } from "./errors.ts";
 import { type NodeResult, onDataNodes, onEveryNode, onServer } from "./nodes.ts";
 import { HAS_STANDBY } from "./settings.ts";
 
@@ -67,14 +68,14 @@ export function createStandbyWait(writer: Connection, reader: Query): StandbyWai
   return {
     async commit(text, values) {
       if (afterCommit === null) return writer.write(text, values);
-      let [rows, loads] = await Promise.all([writer.write(text, values), afterCommit()]);
+      let [rows, loads] = await Promise.all([writer.write(text, values), afterCommit().catch(inDoubt)]);
       // A write function that does not return `applied` has written nothing. COMMIT returns no row.
       if ((rows[0]?.[0] ?? "applied") !== "applied") return rows;
       // Emptying the setting releases the waiting commits without a warning. A later commit that does wait covers this one too.
       for (let reloads = 0; loads.some(isNew); reloads++) {
-        if (reloads === RELOADS_MAX || (await verify(loads, onServer)).length > 0)
+        if (reloads === RELOADS_MAX || (await verify(loads, onServer).catch(inDoubt)).length > 0)
           throw new Error("a commit may not have waited for the synchronous standby");
-        [, loads] = await Promise.all([writer.write(`SELECT ${WRITE_WAL}`), afterCommit()]);
+        [, loads] = await Promise.all([writer.write(`SELECT ${WRITE_WAL}`), afterCommit()]).catch(inDoubt);
       }
       return rows;
     },
@@ -89,6 +90,11 @@ export function createStandbyWait(writer: Connection, reader: Query): StandbyWai
       return failed.map(({ name }) => `${name} ${NO_WAIT}`);
     },
   };
+}
+
+/** Hides the SQLSTATE of a query that follows a commit. The caller would take it for the commit's own, and conclude that it rolled back. */
+function inDoubt(error: unknown): never {
+  throw new Refusal(explain(error));
 }
 
 type OnNodes = (query: Query, text: string) => Promise<NodeResult[]>;
