@@ -134,9 +134,8 @@ describe("requests whose pre-accept is not known to be durable", () => {
       store: (store) => ({
         ...store,
         transact: async (step) => {
-          const isSubmit = isArmed && /slotTaken/.test(String(step));
           const result = await store.transact(step);
-          if (isSubmit) throw new StoreInDoubt("went away");
+          if (isArmed && result?.kind === "submitted") throw new StoreInDoubt("went away");
           return result;
         },
       }),

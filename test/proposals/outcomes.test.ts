@@ -41,9 +41,8 @@ describe("a store that becomes unreachable", () => {
       store: (store) => ({
         ...store,
         transact: async (step) => {
-          const isSubmit = calls >= 0 && /slotTaken/.test(String(step)) && calls++ === 0;
           const result = await store.transact(step);
-          if (isSubmit) throw new StoreInDoubt("went away");
+          if (result?.kind === "submitted" && calls >= 0 && calls++ === 0) throw new StoreInDoubt("went away");
           return result;
         },
       }),

@@ -17,9 +17,11 @@ describe("slots", () => {
       store: (store) => ({
         ...store,
         async transact(step) {
-          const result = await store.transact(step);
-          // Those of the loops name no payload.
-          if (isProposing && /payload|slots/.test(String(step))) writes++;
+          const kinds = new Set();
+          const put = (tx, write) => kinds.add(write.kind) && tx.put(write);
+          const result = await store.transact((tx) => step({ ...tx, put: (write) => put(tx, write) }));
+          // The loops write other records.
+          if (isProposing && (kinds.has("instance") || kinds.has("slots"))) writes++;
           return result;
         },
       }),
