@@ -23,12 +23,18 @@ export type * from "./types.ts";
 export type { Change, UpdateOptions, UpdateResponse } from "./update.ts";
 export type { WatchOptions } from "./watch.ts";
 
-export type Client = ReturnType<typeof createClient>;
+export type Client = ReturnType<typeof assembleClient>;
 
-export function createClient(options: ClientOptions<Credential>): ReturnType<typeof assembleClient>;
-// `Parameters<typeof createClient>` takes the last overload, and programs read strings from that type.
-export function createClient(options: ClientOptions): ReturnType<typeof assembleClient>;
-export function createClient(options: ClientOptions<Credential>) {
+/**
+ * The parameters of methods are bivariant, so a wrapper that takes only strings as credentials is a `typeof createClient` too. The last
+ * overload is the one that `Parameters<typeof createClient>` takes, and programs read strings from that type.
+ */
+type CreateClient = {
+  create(options: ClientOptions<Credential>): Client;
+  create(options: ClientOptions): Client;
+}["create"];
+
+export const createClient: CreateClient = (options: ClientOptions<Credential>) => {
   checkClientOptions(options);
   return assembleClient(options, { agent: createAgent(options), runtime: systemRuntime });
-}
+};

@@ -90,3 +90,9 @@ export function credentials(create: typeof epoxy.createClient, options: epoxy.Cl
   create({ ...options, token: async () => "token" });
   return [options.token?.trim(), given.token?.trim(), options.ca?.trim()];
 }
+
+/** A wrapper that knows only strings as credentials can stand in for `createClient`. */
+export const wrap =
+  (create: typeof epoxy.createClient): typeof epoxy.createClient =>
+  (options: epoxy.ClientOptions) =>
+    create({ ...options, timeoutMs: 1_000 });
