@@ -84,7 +84,7 @@ function secretsIn(bytes: Uint8Array, warn: (warning: string) => void): string[]
   const hasComment = commentsOf(isUtf16 ? raw.map((line) => line.replace(/[\0\ufffd]/g, "")) : raw).length > 0;
   if (hasComment && areSecrets(raw))
     warn(
-      "has a line that begins with #. It is a comment here, but older builds accept it as a secret, and sign with it if it is the first line, which this build refuses. Move it below the secret in every datacenter, and then delete it. If it is a secret, put it in quotes",
+      "has a line that begins with #. It is a comment here, but older builds accept it as a secret, and sign with it if it is the first line, which this build refuses. Once it is below the secret in every datacenter, delete it. If it is a secret, put it in quotes",
     );
   const lines = withoutComments(raw);
   if (!areSecrets(lines) || (isUtf16 && hasComment)) return withoutComments(linesOf(decodeText(bytes)));

@@ -52,7 +52,7 @@ test("a secret file with a comment in its first line is upgraded by the changelo
     assert.deepEqual([await send(steps[i], after), await send(after, steps[i])], ["healthOk", "healthOk"], `step ${i + 1}`);
 
   const early = upgraded([comment, text]);
-  assert.match(early.settings.warnings.join(), /older builds .* sign with it .* Move it below the secret in every datacenter/);
+  assert.match(early.settings.warnings.join(), /older builds .* sign with it .* Once it is below the secret in every datacenter/);
   assert.equal(await send(early.live.peerSecrets, steps[0]), "healthOk");
   await assert.rejects(send(steps[0], early.live.peerSecrets), /an older build signs with a comment in the first line of its secret file/);
 });
