@@ -9,8 +9,6 @@ import type { Context } from "../core/context.ts";
 import { baseTimeoutMs } from "../core/round-trips.ts";
 import type { Transaction } from "../ports.ts";
 
-const PRUNE_SIZE_MIN = 256;
-
 export type Backpressure = {
   /** Called with the D0 of each instance that this process has submitted. */
   submitted(deps: Deps): void;
@@ -21,13 +19,14 @@ export type Backpressure = {
 export function createBackpressure(ctx: Context): Backpressure {
   /** When an instance of this process first depended on each id, by the monotonic clock. */
   const namedMs = new Map<InstanceId, number>();
-  let pruneSize = PRUNE_SIZE_MIN;
+  /** Executed ids are dropped whenever the map has doubled, which costs a constant time for each. */
+  let pruneSize = 0;
   return {
     submitted({ explicit }) {
       for (const id of explicit) if (!namedMs.has(id) && !ctx.executed.has(id)) namedMs.set(id, ctx.clock.monotonicMs());
       if (namedMs.size < pruneSize) return;
       for (const id of namedMs.keys()) if (ctx.executed.has(id)) namedMs.delete(id);
-      pruneSize = Math.max(PRUNE_SIZE_MIN, 2 * namedMs.size);
+      pruneSize = 2 * namedMs.size;
     },
     overdue(tx, { explicit }, arrivedMs) {
       const named = explicit.filter((id) => namedMs.has(id) && !ctx.executed.has(id));
