@@ -243,6 +243,7 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   const settled = settle(world, cluster, observer, () => clients.isDone() && isCalm() && load?.isDone() !== false);
   const isSettled = () =>
     isCalm() &&
+    cluster.datacenters.every(({ suspended }) => suspended.untilMs <= world.schedule.nowMs()) &&
     cluster.drivers.some((driver) => driver.settled && !driver.stopped) &&
     members(cluster, observer).every(({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch);
   if (load !== null) await verifyProgress({ world, load, voters: () => voters(cluster, observer), isSettled });

@@ -19,7 +19,7 @@ type Dependencies = {
   readonly world: World;
   readonly load: OpenLoop;
   readonly voters: () => readonly SimDatacenter[];
-  /** Whether the changes of members are over, including the snapshot transfers. */
+  /** Whether what outlasts the faults is over: suspensions of machines, changes of members and snapshot transfers. */
   readonly isSettled: () => boolean;
 };
 

@@ -32,6 +32,10 @@ test("a dead holder does not retry its lease grant", async () => {
   assert.equal(violation, null);
 });
 
+test("progress is not checked while a machine is still suspended", async () => {
+  assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
+});
+
 test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 --load`, async (t) => {
   const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
   assert.equal(code, 0, output);
