@@ -6,7 +6,7 @@
  *   --forgetting   purges tombstones in every run, not in a third
  *   --leases       adds lease holders to every run, not to four in five
  *   --bounded      adds reads with a bounded age to every run, not to two in five
- *   --load         adds an open-loop load on hot keys to every run, not to a tenth, and checks that its requests finish in time
+ *   --load         adds an open-loop load on hot keys to every run, not to a few, and checks that its requests finish in time
  */
 import { readOptions } from "../scripts/options.mjs";
 import { addCounts, formatCoverage, reachedInRun } from "./coverage.ts";

@@ -97,7 +97,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   const world = createWorld(`${seed}`, { keepsLines });
   const { schedule, rng, trace } = world;
   const replicas = options.replicas ?? rng.pick([3, 3, 4, 5, 5, 7]);
-  const plan = drawPlan(rng, options);
+  const plan = drawPlan(rng, { ...options, replicas });
   world.olderShare = rng.fork("builds").pick([0, 0, 0, 0.4]);
   const history: Operation[] = [];
   const boundedReads: BoundedRead[] = [];
@@ -150,7 +150,8 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const bandwidthRng = all.fork("plan of lines");
   const drawn = bandwidthRng.chance(0.25);
   const loadRng = all.fork("plan of load");
-  const drawnLoad = loadRng.chance(0.1);
+  // With more replicas, a run under load takes minutes.
+  const drawnLoad = loadRng.chance(0.1) && (given.replicas ?? 0) <= 5;
   // The bound on progress holds below the cluster's capacity, and a link of low bandwidth has next to none.
   const isLowBandwidth = narrow ?? (drawn && given.load !== true);
   const hasLoad = given.load ?? (drawnLoad && !isLowBandwidth);

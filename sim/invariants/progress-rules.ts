@@ -8,7 +8,8 @@ import { pause, violate, type World, within } from "../world.ts";
 
 /** The time that the cluster gets after the last fault and the last change of members. */
 const GRACE_MS = 5_000;
-const ROUND_TRIPS_MAX = 10;
+/** Most requests need up to four. One that is held back (PROPOSAL 53c) waits for two chains, each of a base and a slow path. */
+const ROUND_TRIPS_MAX = 12;
 /** The requests of this many round trips are checked. The load goes on until all of them have finished. */
 const CHECKED_ROUND_TRIPS = 5;
 const TICK_MS = 100;

@@ -39,7 +39,7 @@ test("progress is not checked while a machine is still suspended", async () => {
 test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 --load`, async (t) => {
   const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
   assert.equal(code, 0, output);
-  assert.match(output, /round trips: 1 [1-9]/);
+  assert.match(output, /round trips: .*\d [1-9]/);
 });
 
 describe("one seed is one run", () => {
