@@ -43,7 +43,8 @@ describe("a minority alone", () => {
     await eventually("new writes are refused", hangTimeoutMs, async () => {
       const response = await put("doubtful", "perhaps too", 100);
       if (response.status === 504) unknown.push(response);
-      return response.status === 503;
+      // Until then, a write may also be held back by the earlier ones on its key, and get 503 notReady.
+      return response.status === 503 && codeOf(response, 503) === "noQuorum";
     });
     t.diagnostic(`refused ${Math.round(performance.now() - pausedMs)} ms after the others stopped`);
     for (let i = 0; i < 50; i++) {
