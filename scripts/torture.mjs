@@ -1,5 +1,5 @@
 // `npm run torture [-- --suite NAME --case NAME --seed TEXT --seconds N --datacenters N --runs N --out DIR]`: sets everything up,
-// then runs test/torture/main.ts.
+// then runs test/faults/torture/main.ts.
 import { runAfterSetup } from "./run-after-setup.mjs";
 
-await runAfterSetup("test/torture/main.ts");
+await runAfterSetup("test/faults/torture/main.ts");

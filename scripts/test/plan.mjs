@@ -5,9 +5,9 @@ import { dirname } from "node:path";
 /** @typedef {{ processes: string[][], concurrency: number }} Stage one run of `node --test`: the files of each process */
 
 /** These folders start clusters, PostgreSQL or a browser. Their tests belong to `npm run test:slow`, like every file named `*.slow.test.ts`. */
-const slowFolders = ["browser", "cluster", "fuzz", "limits", "postgres", "torture"];
+const slowFolders = ["browser", "cluster", "faults", "limits", "postgres"];
 /** These folders' tests run whole clusters, whose failure detectors would take a busy machine for a fault. Nothing runs beside them. */
-const exclusiveFolders = ["browser", "cluster", "fuzz", "limits", "torture"];
+const exclusiveFolders = ["browser", "cluster", "faults", "limits"];
 /** Loading the modules that these folders test takes longer than most of their tests, so several files share a process. */
 const sharedFolders = ["cli", "cli/dev", "client", "input", "lab", "proposals", "protocol", "server", "sim"];
 const sharedFilesMax = 16;

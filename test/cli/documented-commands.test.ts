@@ -8,7 +8,7 @@ import { blocksOf, commandsOf, docPages, spansOf, textOf } from "../support/doc-
 
 /** These pages describe only the `epoxy` command. The others also mention the flags of scripts. */
 const manual = ["README.md", "SECURITY.md", ...docPages];
-const pages = [...manual, "ARCHITECTURE.md", "CONTRIBUTING.md", "examples/reservations/README.md", "test/torture/README.md"];
+const pages = [...manual, "ARCHITECTURE.md", "CONTRIBUTING.md", "examples/reservations/README.md", "test/faults/torture/README.md"];
 const { scripts } = JSON.parse(textOf("package.json")) as { scripts: Record<string, string> };
 /** A sentence may name a command without its required arguments. */
 const mayBeLeftOut = [

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createWorld } from "../../sim/world.ts";
-import { connectAll } from "../stack/campaign.ts";
-import { injectFaults } from "../stack/faults.ts";
-import { simulate } from "../stack/sim/run.ts";
-import { createTally } from "../stack/tally.ts";
-import { createHoldings } from "../stack/workload/holdings.ts";
-import { queuers } from "../stack/workload/semaphores.ts";
+import { connectAll } from "../faults/stack/campaign.ts";
+import { injectFaults } from "../faults/stack/faults.ts";
+import { simulate } from "../faults/stack/sim/run.ts";
+import { createTally } from "../faults/stack/tally.ts";
+import { createHoldings } from "../faults/stack/workload/holdings.ts";
+import { queuers } from "../faults/stack/workload/semaphores.ts";
 import { freshSeed } from "../support/seed.ts";
 
 const CALM_MS = 20_000;

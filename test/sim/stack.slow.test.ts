@@ -1,9 +1,9 @@
 /** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run stack` runs more. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runMemorySeed } from "../stack/sim/memory.ts";
-import { runStackSeed } from "../stack/sim/run.ts";
-import { createTally } from "../stack/tally.ts";
+import { runMemorySeed } from "../faults/stack/sim/memory.ts";
+import { runStackSeed } from "../faults/stack/sim/run.ts";
+import { createTally } from "../faults/stack/tally.ts";
 
 test("the real client, routes and replicas keep their promises under faults", async () => {
   const tally = createTally();

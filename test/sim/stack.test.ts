@@ -1,8 +1,8 @@
 /** One seed of the whole-stack campaign in the simulator. stack.slow.test.ts and `npm run stack` run more. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runStackSeed } from "../stack/sim/run.ts";
-import { createTally } from "../stack/tally.ts";
+import { runStackSeed } from "../faults/stack/sim/run.ts";
+import { createTally } from "../faults/stack/tally.ts";
 import { seed } from "../support/seed.ts";
 
 test(`the real client, routes and replicas keep their promises under faults: seed ${seed}`, async () => {

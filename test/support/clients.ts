@@ -7,7 +7,7 @@ import { type Runtime, systemRuntime } from "../../epoxy-client/src/runtime.ts";
 import { createAgent } from "../../epoxy-client/src/undici-agent.ts";
 import { type After, sleepBy } from "../../epoxy-client/src/waiting.ts";
 import { createRng } from "../../sim/random.ts";
-import { createAgent as createSimAgent } from "../stack/sim/agent.ts";
+import { createAgent as createSimAgent } from "../faults/stack/sim/agent.ts";
 import { seed } from "./seed.ts";
 import { steadyClock } from "./steady-clock.ts";
 import { virtualClock } from "./virtual-clock.ts";

@@ -1,7 +1,7 @@
 /** HTTP on the virtual clock: Node's own client and server talk over in-memory connections. No real socket is opened. */
 import { type ClientRequest, type IncomingMessage, type RequestOptions, request, type Server } from "node:http";
 import { Duplex } from "node:stream";
-import { createConnection } from "../stack/sim/socket.ts";
+import { createConnection } from "../faults/stack/sim/socket.ts";
 import { virtualClock } from "./virtual-clock.ts";
 
 export type Host = {

@@ -1,0 +1,269 @@
+/** What the chart renders and refuses. `npm run test:deploy` installs it. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { before, describe, test } from "node:test";
+import { parse } from "yaml";
+import { unknownVariables } from "../../../input/unknown-variables.ts";
+import { textOf } from "../../support/doc-blocks.ts";
+import { chart, datacenters, helm, type Manifest, noHelm, render, required } from "./helm.ts";
+import { kinds, schemaErrors } from "./schema.ts";
+
+const from = (cidr: string) => [{ ipBlock: { cidr } }];
+const valueSets = {
+  defaults: {},
+  everything: {
+    cluster: "2024",
+    imagePullSecrets: [{ name: "registry" }],
+    requireClientCertificates: true,
+    extraEnv: [{ name: "EPOXY_ALLOWED_ORIGINS", value: "https://app.example" }],
+    valkey: { storage: { className: "fast" } },
+    clientService: { type: "LoadBalancer", annotations: { internal: "true" }, spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] } },
+    peerService: { type: "NodePort", annotations: { internal: "true" }, spec: { externalTrafficPolicy: "Local" } },
+    networkPolicy: { clients: from("10.1.0.0/16"), peers: from("10.2.0.0/16"), monitoring: from("10.3.0.0/16") },
+    serviceMonitor: { enabled: true, labels: { release: "prometheus" } },
+    prometheusRule: { enabled: true, labels: { release: "prometheus" } },
+    backup: { existingClaim: "backups", keep: 2 },
+    podLabels: { team: "storage", "app.kubernetes.io/component": "other" },
+    podAnnotations: { note: "a: b" },
+    affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: "kubernetes.io/hostname" }] } },
+    priorityClassName: "high",
+    nodeSelector: { disk: "ssd" },
+    tolerations: [{ key: "storage", operator: "Exists" }],
+    hostAliases: [{ ip: "10.0.0.1", hostnames: ["peer.paris.example.com"] }],
+  },
+  external: {
+    store: "postgres",
+    temporal: { address: "temporal.example.com:7233" },
+    networkPolicy: { enabled: false },
+    podDisruptionBudget: { enabled: false },
+    podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
+  },
+  restore: { restoreMode: true, backup: { existingClaim: "backups" } },
+  single: { datacenters: [datacenters[1]] },
+  ipv6: {
+    listenAddress: "::",
+    datacenters: datacenters.map(({ name }, i) => ({ name, peerUrl: `https://[fd00::${i}]:7111`, apiUrl: `https://[fd00::${i}]:7110` })),
+    serviceMonitor: { enabled: true },
+  },
+  formed: { initJob: { enabled: false }, podDisruptionBudget: { maxUnavailable: 1 } },
+};
+
+const rendered = {} as Record<keyof typeof valueSets, Manifest[]>;
+const all = () => Object.values(rendered).flat();
+const ofKind = (manifests: readonly Manifest[], kind: string) => manifests.filter((manifest) => manifest.kind === kind);
+const first = (manifests: readonly Manifest[], kind: string) => ofKind(manifests, kind)[0] as Manifest;
+const podOf = (manifest: Manifest): Manifest | undefined =>
+  manifest.kind === "Pod" ? manifest : (manifest.spec?.jobTemplate ?? manifest).spec?.template;
+const podsOf = (manifests: readonly Manifest[]) => manifests.flatMap((manifest) => podOf(manifest) ?? []);
+const containersOf = ({ spec }: Manifest): Manifest[] => [...(spec.initContainers ?? []), ...spec.containers];
+const datacenterOf = (manifests: readonly Manifest[]) => containersOf(first(manifests, "StatefulSet").spec.template);
+const epoxyOf = (manifests: readonly Manifest[]) => datacenterOf(manifests).find(({ name }) => name === "epoxy") as Manifest;
+const envOf = ({ env }: Manifest) => Object.fromEntries(env.map(({ name, value }: Manifest) => [name, value]));
+
+describe("the chart", { skip: noHelm }, () => {
+  before(async () => {
+    for (const [name, values] of Object.entries(valueSets)) rendered[name as keyof typeof valueSets] = await render(values);
+  });
+
+  test("passes helm lint", () => helm(["lint", "--strict", "--kube-version", "1.29.0", chart], { ...required, ...valueSets.everything }));
+
+  test("renders manifests that match the schemas", () => {
+    assert.deepEqual([...new Set(all().map(({ kind }) => kind))].sort(), kinds);
+    assert.deepEqual(schemaErrors(all()), []);
+  });
+
+  test("the schemas catch a misspelt field and a wrong type", () => {
+    const changed = (kind: string, a: string, b: string) => JSON.parse(JSON.stringify(first(rendered.everything, kind)).replace(a, b));
+    const errors = schemaErrors([
+      changed("StatefulSet", "readinessProbe", "readynessProbe"),
+      changed("ServiceMonitor", "serverName", "servername"),
+      changed("Job", '"backoffLimit":2147483647', '"backoffLimit":"many"'),
+    ]).join("\n");
+    for (const expected of [/readynessProbe/, /servername/, /backoffLimit must be integer/]) assert.match(errors, expected);
+  });
+
+  test("never starts a cluster from one datacenter, and has no hook but the test", () => {
+    assert.doesNotMatch(JSON.stringify(podsOf(all())), /bootstrap|--single/i);
+    assert.deepEqual(ofKind(rendered.single, "Job"), []);
+    const hooks = all().flatMap(({ metadata }) => metadata.annotations?.["helm.sh/hook"] ?? []);
+    assert.deepEqual([...new Set(hooks)], ["test"]);
+    const { command } = first(rendered.defaults, "Job").spec.template.spec.containers[0];
+    assert.deepEqual(command, ["epoxy", "init", "--wait", "--if-new", ...datacenters.map(({ name, peerUrl }) => `${name}=${peerUrl}`)]);
+  });
+
+  test("the init Job can be turned off", () => assert.deepEqual(ofKind(rendered.formed, "Job"), []));
+
+  test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
+    assert.deepEqual(await render({ initJob: null, listenAddress: null }), rendered.defaults);
+  });
+
+  test("listens on IPv4 or on both families, and takes addresses in brackets", () => {
+    const listenersOf = (manifests: readonly Manifest[]) =>
+      ["API", "PEER", "METRICS"].map((port) => envOf(epoxyOf(manifests))[`EPOXY_${port}_LISTEN`]);
+    assert.deepEqual(listenersOf(rendered.defaults), ["0.0.0.0:7110", "0.0.0.0:7111", "0.0.0.0:7119"]);
+    assert.deepEqual(listenersOf(rendered.ipv6), ["[::]:7110", "[::]:7111", "[::]:7119"]);
+    assert.equal(first(rendered.ipv6, "Job").spec.template.spec.containers[0].command.at(-1), "osaka=https://[fd00::2]:7111");
+    assert.equal(first(rendered.ipv6, "ServiceMonitor").spec.endpoints[0].tlsConfig.serverName, "fd00::1");
+  });
+
+  test("extraEnv replaces any variable of the chart, so that no name occurs twice", async () => {
+    const extraEnv = epoxyOf(rendered.everything).env.map(({ name }: Manifest) => ({ name, value: `another ${name}` }));
+    assert.deepEqual(epoxyOf(await render({ ...valueSets.everything, extraEnv })).env, extraEnv);
+  });
+
+  test("the bundled images name their registry", () => {
+    const bundled = datacenterOf(rendered.defaults).filter(({ name }) => name !== "epoxy");
+    assert.deepEqual(
+      bundled.map(({ image }) => image.split(":")[0]),
+      ["docker.io/valkey/valkey", "docker.io/temporalio/temporal"],
+    );
+  });
+
+  test("a budget of one allows the eviction of a pod that is not Ready, and a budget of none does not", () => {
+    const policies = [rendered.formed, rendered.defaults].map((each) => first(each, "PodDisruptionBudget").spec.unhealthyPodEvictionPolicy);
+    assert.deepEqual(policies, ["AlwaysAllow", undefined]);
+  });
+
+  test("can be a conditional dependency", async (t) => {
+    const parent = mkdtempSync(join(tmpdir(), "epoxy-chart-"));
+    t.after(() => rmSync(parent, { recursive: true }));
+    cpSync(chart, join(parent, "charts/epoxy"), { recursive: true });
+    const dependencies = [{ name: "epoxy", version: "*", condition: "epoxy.enabled" }];
+    writeFileSync(join(parent, "Chart.yaml"), JSON.stringify({ apiVersion: "v2", name: "parent", version: "1.0.0", dependencies }));
+    assert.deepEqual(await render({ epoxy: { ...required, enabled: true } }, "epoxy", parent), rendered.defaults);
+    assert.deepEqual(await render({ epoxy: { enabled: false } }, "epoxy", parent), []);
+  });
+
+  test("an upgrade changes no immutable field", async () => {
+    const [upgraded, quieter] = [await render({ image: { tag: "next" } }), await render({ logLevel: "warn" })];
+    assert.notEqual(first(upgraded, "Job").metadata.name, first(rendered.defaults, "Job").metadata.name);
+    assert.deepEqual(first(quieter, "Job"), first(rendered.defaults, "Job"));
+    const { template: _, ...immutable } = first(rendered.everything, "StatefulSet").spec;
+    assert.doesNotMatch(JSON.stringify(immutable), /helm\.sh\/chart|kubernetes\.io\/version|team/);
+  });
+
+  test("the Services, the budget and the policy select the datacenter's pod and no other", () => {
+    const selectors = [
+      ...ofKind(rendered.everything, "Service").map(({ spec }) => spec.selector),
+      first(rendered.everything, "StatefulSet").spec.selector.matchLabels,
+      first(rendered.everything, "PodDisruptionBudget").spec.selector.matchLabels,
+      first(rendered.everything, "NetworkPolicy").spec.podSelector.matchLabels,
+    ];
+    assert.equal(podsOf(rendered.everything).length, 4);
+    for (const selector of selectors) {
+      const selected = podsOf(rendered.everything).filter(({ metadata }) => matches(selector, metadata.labels));
+      assert.deepEqual(selected, [first(rendered.everything, "StatefulSet").spec.template]);
+    }
+  });
+
+  test("peers and Prometheus reach a pod that is not ready, and clients do not", () => {
+    const services = ofKind(rendered.everything, "Service");
+    const published = Object.fromEntries(services.map(({ metadata, spec }) => [metadata.name, spec.publishNotReadyAddresses === true]));
+    assert.deepEqual(published, { epoxy: false, "epoxy-peer": true, "epoxy-headless": true });
+    const { selector, endpoints } = first(rendered.everything, "ServiceMonitor").spec;
+    const scraped = services.filter(({ metadata }) => matches(selector.matchLabels, metadata.labels));
+    assert.deepEqual(
+      scraped.map(({ metadata, spec }) => [metadata.name, spec.ports.map(({ name }: Manifest) => name)]),
+      [["epoxy-headless", endpoints.map(({ port }: Manifest) => port)]],
+    );
+  });
+
+  test("a restrictive policy still admits the release's Jobs and Prometheus to the API", () => {
+    const [api, peer, worker] = first(rendered.everything, "NetworkPolicy").spec.ingress;
+    const [own, ...others] = api.from;
+    for (const { metadata } of podsOf(rendered.everything)) assert.ok(matches(own.podSelector.matchLabels, metadata.labels));
+    const { clients, peers, monitoring } = valueSets.everything.networkPolicy;
+    assert.deepEqual([others, peer.from, worker.from], [[...clients, ...monitoring], peers, monitoring]);
+  });
+
+  test("every pod is restricted, and has each volume that it mounts", () => {
+    for (const manifest of all()) {
+      const pod = podOf(manifest);
+      if (pod === undefined) continue;
+      const { securityContext, automountServiceAccountToken, volumes } = pod.spec;
+      assert.deepEqual([securityContext.runAsNonRoot, securityContext.seccompProfile.type], [true, "RuntimeDefault"]);
+      assert.equal(automountServiceAccountToken, false);
+      const restricted = { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: ["ALL"] } };
+      for (const container of containersOf(pod)) assert.deepEqual(container.securityContext, restricted);
+      const claims = (manifest.spec.volumeClaimTemplates ?? []).map(({ metadata }: Manifest) => metadata);
+      assert.deepEqual(namesOf(containersOf(pod).flatMap(({ volumeMounts }) => volumeMounts)), namesOf([...volumes, ...claims]));
+    }
+  });
+
+  test("secrets are files that the kubelet updates, and Epoxy reads every variable", () => {
+    assert.doesNotMatch(JSON.stringify(podsOf(all())), /secretKeyRef|secretRef|subPath/);
+    for (const container of podsOf(all()).flatMap(containersOf)) assert.deepEqual(unknownVariables(envOf(container)), []);
+  });
+
+  test("with PostgreSQL and an external Temporal, the pod has one container and no claim", () => {
+    const [epoxy, ...others] = datacenterOf(rendered.external);
+    const { EPOXY_STORE, EPOXY_STORE_FILE, EPOXY_TEMPORAL } = envOf(epoxy as Manifest);
+    assert.deepEqual([EPOXY_STORE, EPOXY_STORE_FILE], [undefined, "/etc/epoxy/secret/store-url"]);
+    assert.equal(EPOXY_TEMPORAL, "temporal.example.com:7233");
+    assert.deepEqual([others, first(rendered.external, "StatefulSet").spec.volumeClaimTemplates], [[], undefined]);
+  });
+
+  test("in restore mode, nothing runs Epoxy", () => {
+    const epoxy = epoxyOf(rendered.restore);
+    assert.doesNotMatch(epoxy.command.join(" "), /epoxy/);
+    assert.deepEqual([epoxy.livenessProbe, ofKind(rendered.restore, "Job"), ofKind(rendered.restore, "CronJob")], [undefined, [], []]);
+  });
+
+  test("has the shipped configuration of Redis and the shipped alert rules", () => {
+    const { data } = first(rendered.defaults, "ConfigMap");
+    for (const name of ["redis.conf", "users.acl"]) assert.equal(data[name].trim(), textOf(`deploy/redis/${name}`).trim());
+    assert.deepEqual(first(rendered.everything, "PrometheusRule").spec, parse(textOf("deploy/prometheus/alerts.yml")));
+  });
+
+  test("the longest release name gives valid names", async () => {
+    for (const { kind, metadata } of await render(valueSets.everything, `1.${"x".repeat(51)}`)) {
+      assert.match(metadata.name, /^[a-z][a-z0-9-]*[a-z0-9]$/);
+      // Kubernetes appends 11 characters to these names.
+      assert.ok(metadata.name.length <= (["CronJob", "StatefulSet"].includes(kind) ? 52 : 63), metadata.name);
+    }
+  });
+
+  test("the backup keeps the newest files, and deletes none if it fails", (t) => {
+    const folder = mkdtempSync(join(tmpdir(), "epoxy-chart-"));
+    t.after(() => rmSync(folder, { recursive: true }));
+    const [shell, option, script, name, , keep] = podOf(first(rendered.everything, "CronJob"))?.spec.containers[0].command ?? [];
+    const backups = join(folder, "backups");
+    const old = ["epoxy-20010101T000000Z.backup", "epoxy-20020101T000000Z.backup", "epoxy-20030101T000000Z.backup", "notes"];
+    mkdirSync(backups);
+    for (const file of old) writeFileSync(join(backups, file), "");
+    const runWith = (epoxy: string) => spawnSync(shell, [option, `epoxy() { ${epoxy}; }\n${script}`, name, backups, keep]).status;
+    assert.deepEqual([runWith("return 4"), readdirSync(backups).sort()], [4, old]);
+    assert.equal(runWith('touch "$2"'), 0);
+    assert.match(readdirSync(backups).sort().join(" "), /^epoxy-20030101T000000Z\.backup epoxy-\d{8}T\d{6}Z\.backup notes$/);
+  });
+
+  const paris = datacenters[0];
+  const refused: [string, object, RegExp][] = [
+    ["no name", { name: "" }, /name/],
+    ["no datacenters", { datacenters: [] }, /datacenters/],
+    ["no Secret", { existingSecret: "" }, /existingSecret/],
+    ["a name that is not listed", { name: "tokio" }, /name is tokio, but datacenters has only osaka, paris, tokyo/],
+    ["an address that is listed twice", { datacenters: [...datacenters, { ...paris, name: "lyon" }] }, /peer\.paris\S+ twice/],
+    ["a URL without TLS", { name: "paris", datacenters: [{ ...paris, peerUrl: "http://paris:7111" }] }, /peerUrl/],
+    ["a listen address that the probes would not reach", { listenAddress: "127.0.0.1" }, /listenAddress/],
+    ["an unknown value", { bootstrap: true }, /bootstrap/],
+    ["a misspelt value", { valkey: { storage: { sise: "1Gi" } } }, /sise/],
+    ["bootstrap as a variable", { extraEnv: [{ name: "EPOXY_BOOTSTRAP", value: "true" }] }, /would start a second cluster/],
+    ["Valkey without a memory limit", { valkey: { resources: { limits: { memory: null } } } }, /memory/],
+    ["a memory limit in millibytes", { valkey: { resources: { limits: { memory: "512m" } } } }, /memory/],
+    ["a peer Service that follows readiness", { peerService: { spec: { publishNotReadyAddresses: false } } }, /publishNotReadyAddresses/],
+    ["keeping no backup", { backup: { keep: 0 } }, /keep/],
+  ];
+  for (const [what, values, message] of refused) test(`refuses ${what}`, () => assert.rejects(render(values), { stderr: message }));
+});
+
+function matches(selector: object, labels: Manifest): boolean {
+  return Object.entries(selector).every(([key, value]) => labels[key] === value);
+}
+
+function namesOf(objects: readonly Manifest[]): string[] {
+  return [...new Set(objects.map(({ name }) => name))].sort();
+}

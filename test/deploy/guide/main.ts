@@ -1,0 +1,182 @@
+/**
+ * `npm run test:guide`: runs the systemd guides in containers, as an operator would. A fence says where its block runs: `on paris and
+ * tokyo`, `on every machine`, `on a workstation` or `on an older installation`. `while tokyo is off` cuts that machine's power for the
+ * block, and `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that address. Needs root on Debian,
+ * with debootstrap and systemd-container.
+ */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { findTemporal } from "../../../scripts/tools.mjs";
+import { type Block, blocksOf, repository } from "../../support/doc-blocks.ts";
+import { command, createMachine, homeOf, layLine, type Machine } from "./machine.ts";
+import { assertServes, installWithSeparateUnits } from "./older-installation.ts";
+
+const PAGES = ["install", "members", "recovery"].map((page) => `docs/operating/${page}.md`);
+const ADDRESSES = new Map(
+  Object.entries({ paris: "10.1.0.1", tokyo: "10.2.0.1", osaka: "10.3.0.1", berlin: "10.4.0.1", sydney: "10.5.0.1", lima: "10.7.0.1" }),
+);
+const EVERYWHERE = "every machine";
+const WORKSTATION = "a workstation";
+const OLDER = "an older installation";
+const TEMPORAL = "temporal";
+const UNTIL_HEALTHY = "until epoxy status --check; do sleep 2; done";
+
+const folder = mkdtempSync(join(tmpdir(), "epoxy-guide-"));
+const line = layLine(folder);
+const machines = new Map<string, Machine>();
+const lost = new Set<string>();
+const blocks = PAGES.flatMap(blocksOf).filter(({ where }) => where !== null);
+const npmCache = join(folder, "npm");
+/** The guides install one version and upgrade to another. Each is this checkout under that number. */
+const versions = new Set(blocks.flatMap(({ text }) => text.match(/(?<=\bepoxy-)\d+\.\d+\.\d+(?=\.tgz)/g) ?? []));
+const packages = [...versions].map(pack);
+const upgraded = [...versions].at(-1) as string;
+
+line.join(TEMPORAL, "10.9.0.1");
+const startTemporal = blocks.find(({ where }) => where === TEMPORAL)?.text.replace(TEMPORAL, findTemporal() as string) as string;
+const temporal = spawn("ip", ["netns", "exec", `epoxy-guide-${TEMPORAL}`, "sh", "-c", `exec ${startTemporal}`], {
+  cwd: folder,
+  stdio: "ignore",
+});
+try {
+  for (const block of blocks) await carryOut(block);
+  await checkRestored();
+  for (const machine of machines.values()) await machine.cutPower();
+  await checkOlderInstallation();
+  console.log(`guide  ${blocks.length} blocks of ${PAGES.join(", ")} did what they say`);
+} catch (error) {
+  for (const machine of [...machines.values()].filter((each) => each.isOn()))
+    console.error(`The log of ${machine.name}:\n${machine.run("journalctl --unit 'epoxy*' --lines 30 --output cat || true")}`);
+  throw error;
+} finally {
+  for (const machine of machines.values()) await machine.cutPower();
+  temporal.kill();
+  for (const name of machines.keys()) command("umount", "--lazy", join(folder, name, "root"));
+  line.remove();
+  rmSync(folder, { recursive: true, force: true });
+}
+
+/** The package as `npm pack` makes it, under this version, and what `npm ci` needs for it: the machines reach no registry. */
+function pack(version: string): string {
+  const tree = join(folder, "package");
+  if (!existsSync(tree)) {
+    const [{ filename }] = JSON.parse(command("npm", "pack", repository, "--json", "--pack-destination", folder)) as [{ filename: string }];
+    command("tar", "--extract", "--file", join(folder, filename), "--directory", folder);
+    mkdirSync(npmCache);
+    cpSync(tree, join(folder, "installed"), { recursive: true });
+    const prefix = ["--prefix", join(folder, "installed"), "--cache", npmCache];
+    command("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", ...prefix);
+    rmSync(join(folder, "installed"), { recursive: true });
+  }
+  for (const file of ["package.json", "npm-shrinkwrap.json"]) {
+    const text = readFileSync(join(tree, file), "utf8");
+    writeFileSync(join(tree, file), text.replaceAll(/("name": "epoxy",\s+"version": )"[^"]+"/g, `$1"${version}"`));
+  }
+  const file = join(folder, `epoxy-${version}.tgz`);
+  command("tar", "--create", "--gzip", "--file", file, "--directory", folder, "package");
+  return file;
+}
+
+async function carryOut(block: Block): Promise<void> {
+  const [, names = "", address, down, how] = /^(.*?)(?: at (\S+))?(?: while (\w+) is (off|lost))?$/.exec(block.where ?? "") ?? [];
+  if ([EVERYWHERE, TEMPORAL, OLDER].includes(names)) return;
+  if (names === WORKSTATION) return play({ name: WORKSTATION, run: runOnWorkstation }, block);
+  if (down !== undefined) await machineOf(down).cutPower();
+  if (down !== undefined && how === "lost") lost.add(down);
+  for (const [name, machine] of machines) {
+    if (machine.isOn() || name === down || lost.has(name)) continue;
+    await machine.boot();
+    machine.run(UNTIL_HEALTHY);
+  }
+  if (address !== undefined) line.move(names, address);
+  for (const name of names.split(" and ")) play(machines.get(name) ?? (await installedMachine(name)), block);
+}
+
+/** The restored cluster has the data. A lost datacenter of the old one comes back, and each cluster rejects the other's clients. */
+async function checkRestored(): Promise<void> {
+  const [paris, sydney] = [machineOf("paris"), machineOf("sydney")];
+  await sydney.boot();
+  sydney.run("until epoxy health --live; do sleep 2; done");
+  const statusAt = (address: string, secrets: string) =>
+    paris.run(
+      `curl --silent --insecure --output /dev/null --write-out '%{http_code}' --oauth2-bearer "$(cat /etc/epoxy/${secrets}/read-token)" ` +
+        `https://${address}:7110/v1/kv/greeting`,
+    );
+  paris.run(UNTIL_HEALTHY);
+  assert.equal(statusAt("10.1.0.1", "secrets"), "200");
+  assert.equal(statusAt("10.1.0.1", "secrets.old"), "401");
+  assert.equal(statusAt("10.6.0.1", "secrets"), "401");
+  for (const machine of [paris, machineOf("tokyo")]) assertServes(machine, ["epoxy"], upgraded);
+}
+
+async function checkOlderInstallation(): Promise<void> {
+  // The guide's step that installs the package also moves this folder.
+  mkdirSync(join(homeOf(folder, "lima"), "secrets"), { recursive: true });
+  const lima = await newMachine("lima");
+  const blockWith = (part: string) => blocks.find(({ text }) => text.includes(part)) ?? assert.fail(`no block has ${part}`);
+  play(lima, blockWith("useradd"));
+  installWithSeparateUnits(lima);
+  play(lima, blockWith("try-restart"));
+  assertServes(lima, ["epoxy-server", "epoxy-worker"], upgraded);
+  play(lima, blocks.find(({ where }) => where === OLDER) ?? assert.fail(`no block is for ${OLDER}`));
+  assertServes(lima, ["epoxy"], upgraded);
+}
+
+function machineOf(name: string): Machine {
+  return machines.get(name) ?? assert.fail(`no machine is called ${name}`);
+}
+
+/** Runs in the checkout, with a home directory of its own. `scp` copies to the folder that is a machine's /root. */
+function runOnWorkstation(script: string): string {
+  const home = join(folder, "workstation");
+  mkdirSync(home, { recursive: true });
+  const scp = `scp() {
+    local target=\${!#}; local host=\${target#root@}; host=\${host%%:*}; local home="${homeOf(folder, "$host")}"
+    mkdir -p "$home" && cp "\${@:1:$#-1}" "$home/\${target#*:}"
+  }`;
+  return command(
+    "env",
+    `--chdir=${repository}`,
+    `HOME=${home}`,
+    "npm_config_offline=true",
+    "bash",
+    "-euo",
+    "pipefail",
+    "-c",
+    `${scp}\n${script}`,
+  );
+}
+
+/** A new machine on which the blocks for every machine have run. */
+async function installedMachine(name: string): Promise<Machine> {
+  const machine = await newMachine(name);
+  for (const block of blocks.filter(({ where }) => where === EVERYWHERE)) play(machine, block);
+  return machine;
+}
+
+async function newMachine(name: string): Promise<Machine> {
+  const address = ADDRESSES.get(name) ?? assert.fail(`no machine is called ${name}`);
+  line.join(name, address);
+  const variables = {
+    NAME: name,
+    ADDRESS: address,
+    TEMPORAL: "10.9.0.1:7233",
+    OPERATOR_PASSWORD: randomBytes(32).toString("hex"),
+    npm_config_registry: command("npm", "config", "get", "registry").trim(),
+    npm_config_offline: "true",
+  };
+  const machine = createMachine(folder, name, { files: packages, variables, npmCache });
+  machines.set(name, machine);
+  await machine.boot();
+  return machine;
+}
+
+function play(machine: Pick<Machine, "name" | "run">, { page, line: at, text }: Block): void {
+  const startedMs = performance.now();
+  const printed = machine.run(text);
+  console.log(`${page}:${at} on ${machine.name} (${((performance.now() - startedMs) / 1_000).toFixed(1)} s)\n${printed.trimEnd()}`);
+}

@@ -1,0 +1,82 @@
+/** The README's two commands on a fresh clone, with an empty cache, as a user without root, Redis, Temporal or Go. Needs the network. */
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { findCondaManager } from "../../../scripts/setup/conda.mjs";
+import { root } from "../../../scripts/setup/run.mjs";
+import { apiAt, eventually } from "../../support/api.ts";
+import { freeBase } from "../../support/cluster.ts";
+
+const nobody = 65534;
+const withheld = /^(go|sudo|temporal|chromium.*|nginx|(redis|valkey)-.*)$/;
+/** Only against hanging. The time to the first put is printed, because it depends on the machine and the network. */
+const startMs = 15 * 60_000;
+
+describe("a fresh clone", { skip: findCondaManager() === null && "needs micromamba, mamba, conda or pixi on PATH" }, () => {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
+  const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) => join(folder, name));
+  const user = process.getuid() === 0 ? { uid: nobody, gid: nobody } : {};
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(npm_|XDG_|TEMPORAL_|EPOXY_|NODE_TEST_|USER$|LOGNAME$)/.test(name));
+  const env = { ...Object.fromEntries(inherited), HOME: home, XDG_CACHE_HOME: cache, PATH: bin, TMPDIR: tmp };
+
+  function start(program, ...args) {
+    const child = spawn(program, args, { cwd: clone, env, ...user, stdio: ["ignore", "pipe", "pipe"] });
+    const started = { child, output: "", ended: once(child, "close").then(([code]) => ({ code, output: started.output })) };
+    for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (started.output += chunk));
+    return started;
+  }
+
+  before(() => {
+    chmodSync(folder, 0o755);
+    execFileSync("git", ["clone", "--quiet", "--no-hardlinks", root, clone]);
+    for (const each of [home, cache, bin, tmp]) mkdirSync(each);
+    const linked = new Set();
+    for (const from of process.env.PATH.split(delimiter).filter((each) => existsSync(each) && !each.includes("node_modules"))) {
+      for (const name of readdirSync(from).filter((each) => !withheld.test(each) && !linked.has(each))) {
+        linked.add(name);
+        symlinkSync(join(from, name), join(bin, name));
+      }
+    }
+    if (user.uid !== undefined) execFileSync("chown", ["-R", `${nobody}:${nobody}`, clone, home, cache, tmp]);
+  });
+  after(() => rmSync(folder, { recursive: true, force: true }));
+
+  test("`npx epoxy` before the set-up says what to run", async () => {
+    const { code, output } = await start("npx", "epoxy", "dev").ended;
+    assert.equal(code, 1, output);
+    assert.match(output, /Run `npm start`/);
+  });
+
+  test("`npm start` sets up in the cache and serves a put, and then `npx epoxy` works", async (t) => {
+    const port = await freeBase();
+    const sinceMs = performance.now();
+    const npm = start("npm", "start", "--", "--port", `${port}`);
+    t.after(() => npm.child.kill());
+    const url = `http://127.0.0.1:${port + 10}`;
+    await eventually("the console's URL is printed", startMs, () => npm.output.includes(url) || npm.child.exitCode !== null, 250);
+    assert.equal(npm.child.exitCode, null, npm.output);
+    assert.equal((await apiAt(url).put("greeting", "hello")).status, 200);
+    t.diagnostic(`the first put was served after ${Math.round((performance.now() - sinceMs) / 1000)} s`);
+
+    assert.doesNotMatch(npm.output, /system-wide|with Go/);
+    assert.deepEqual(readdirSync(join(cache, "epoxy", "bin")).sort(), ["temporal", "valkey-cli", "valkey-server"]);
+    assert.deepEqual(readdirSync(home), [".npm"]);
+    const read = await start("npx", "epoxy", "--api", `http://127.0.0.1:${port + 20}`, "get", "greeting").ended;
+    assert.deepEqual([read.code, read.output.split("\n").at(-1)], [0, "hello"], read.output);
+
+    npm.child.kill("SIGINT");
+    await npm.ended;
+    const left = readdirSync(tmp).filter((name) => name.startsWith("epoxy"));
+    assert.deepEqual(left, []);
+  });
+
+  test("`npm test` passes", async (t) => {
+    const { code, output } = await start("npm", "test").ended;
+    assert.equal(code, 0, output.slice(-20_000));
+    t.diagnostic(output.trim().split("\n").at(-1));
+  });
+});

@@ -1,0 +1,131 @@
+/**
+ * `npm run test:upgrade [-- COMMIT]`: a rolling upgrade of a real earlier build, by default the first release. Every process is restarted
+ * from this build, back from the earlier one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
+ * programs with the earlier client library and with this one read and write: no request may fail, and no acknowledged write may be lost.
+ */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
+import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { createClient } from "../../../epoxy-client/src/client.ts";
+import { defaultFormats } from "../../../protocol/format.ts";
+import { bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { startCluster, type TestCluster } from "../../support/cluster.ts";
+
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+/** What an installed package has, beside those that it depends on. */
+const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
+const keysEach = 5;
+
+const [commit = "45021fa"] = process.argv.slice(2);
+const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
+const place = join(folder, "installed");
+let cluster: TestCluster | null = null;
+try {
+  const earlier = builtAt(commit);
+  install(earlier);
+  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data") });
+  const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
+  for (const [name, from] of [
+    ["this build", root],
+    [commit, earlier],
+    ["this build", root],
+  ] as const) {
+    install(from);
+    for (const datacenter of [1, 2, 3]) await restart(cluster, datacenter);
+    console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
+  }
+  const { api } = cluster;
+  await eventually("the cluster has the newest format", hangTimeoutMs, async () => {
+    const upgraded = await api(1).request("POST", "/v1/cluster/upgrade", { headers: { "epoxy-timeout-ms": "30000" } });
+    return upgraded.status === 200 && bodyOf<{ format: number }>(upgraded, 200).format === defaultFormats.newest;
+  });
+  const client = createClient({ endpoints: [api(2).url] });
+  await client.lock("a lock", {}, async ({ isSure }) => assert.ok(isSure()));
+  await client.close();
+  const written = await load.stop();
+  for (const [key, value] of written)
+    for (const datacenter of [1, 2, 3]) assert.equal(await api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
+  console.log(`format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`);
+} finally {
+  await cluster?.end();
+  rmSync(folder, { recursive: true, force: true });
+}
+
+/** A checkout of the commit with its build. It is kept for the next time. */
+function builtAt(name: string): string {
+  const id = execFileSync("git", ["rev-parse", "--short=12", `${name}^{commit}`], { cwd: root, encoding: "utf8" }).trim();
+  const checkout = join(root, ".epoxy", "released", id);
+  if (existsSync(join(checkout, "dist"))) return checkout;
+  rmSync(checkout, { recursive: true, force: true });
+  mkdirSync(checkout, { recursive: true });
+  const archive = execFileSync("git", ["archive", id], { cwd: root, maxBuffer: 2 ** 30 });
+  execFileSync("tar", ["-x", "-C", checkout], { input: archive });
+  // The versions of the packages are the same since the first release.
+  symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
+  execFileSync(process.execPath, [join(checkout, "scripts", "build.mjs")], { cwd: checkout, stdio: "inherit" });
+  return checkout;
+}
+
+/** Replaces the package under running processes, as npm does. */
+function install(from: string): void {
+  const next = join(folder, "next");
+  for (const name of installed) cpSync(join(from, name), join(next, name), { recursive: true });
+  symlinkSync(join(root, "node_modules"), join(next, "node_modules"));
+  if (existsSync(place)) renameSync(place, join(folder, `before-${Date.now()}`));
+  renameSync(next, place);
+}
+
+/** Resolves the public import path, because the file behind it differs between releases. */
+function clientOf(checkout: string): string {
+  return pathToFileURL(createRequire(join(checkout, "package.json")).resolve("epoxy/client")).href;
+}
+
+/** SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then. */
+async function restart({ pids, signal, api }: TestCluster, datacenter: number): Promise<void> {
+  const old = pids(datacenter, "worker", "server");
+  signal("SIGTERM", datacenter, "worker", "server");
+  await eventually(`dc-${datacenter} has new processes`, hangTimeoutMs, () => {
+    const now = pids(datacenter, "worker", "server");
+    return now.length === old.length && now.every((pid) => !old.includes(pid));
+  });
+  await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => api(datacenter).isReady());
+}
+
+/** At each datacenter one program with each of these client libraries. */
+function startLoad({ api }: TestCluster, libraries: readonly (typeof createClient)[]) {
+  const written = new Map<string, string>();
+  let responded = 0;
+  let isOver = false;
+  const programs = [1, 2, 3].flatMap((datacenter) =>
+    libraries.map(async (create, library) => {
+      const endpoints = [0, 1, 2].map((i) => api(((datacenter - 1 + i) % 3) + 1).url);
+      const client = create({ endpoints, timeoutMs: 20_000, triesMax: 50 });
+      for (let i = 0; !isOver; i++, responded++) {
+        const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
+        if (i % 3 === 2) await client.get(key);
+        else {
+          await client.put(key, `${i}`);
+          written.set(key, `${i}`);
+        }
+        await sleep(20);
+      }
+      await client.close();
+    }),
+  );
+  const all = Promise.all(programs);
+  // `stop` reports what failed.
+  all.catch(() => undefined);
+  return {
+    answered: () => responded,
+    async stop(): Promise<ReadonlyMap<string, string>> {
+      isOver = true;
+      await all;
+      return written;
+    },
+  };
+}

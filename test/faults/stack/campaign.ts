@@ -1,0 +1,124 @@
+/** One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores between them. */
+import type { Client } from "../../../epoxy-client/src/client.ts";
+import type { Rng } from "../../../sim/random.ts";
+import { injectFaults } from "./faults.ts";
+import type { Stack } from "./stack.ts";
+import { backups, checkRestored } from "./workload/backups.ts";
+import { boundedReads } from "./workload/bounded-reads.ts";
+import { history } from "./workload/history.ts";
+import { createHoldings, type Holdings } from "./workload/holdings.ts";
+import { leases } from "./workload/leases.ts";
+import { brokenLocks, contenders, handovers } from "./workload/locks.ts";
+import { outcomes } from "./workload/outcomes.ts";
+import { bulk, prefixes } from "./workload/prefixes.ts";
+import { queuers } from "./workload/semaphores.ts";
+import { watchers } from "./workload/watchers.ts";
+import { type Actor, eventually, insist } from "./workload/work.ts";
+
+export type Plan = {
+  /** Of all keys of the run. */
+  readonly prefix: string;
+  /** For how long faults start in the first round. */
+  readonly faultsMs: number;
+  readonly longPartition: boolean;
+  /** How often the first round's backup is restored. */
+  readonly restores: number;
+  /** Actors that only one implementation of the stack can run. */
+  readonly extraActors?: Readonly<Record<string, Actor>>;
+};
+type Round = Pick<Plan, "extraActors"> & {
+  readonly prefix: string;
+  readonly clients: readonly Client[];
+  readonly holdings: Holdings;
+  /** The name of the lock that all rounds contend for. */
+  readonly lock: string;
+  readonly keepBackup: (backup: Uint8Array) => void;
+  /** How many standbys wait, each for a key of its own. Default: one. */
+  readonly standbys?: number;
+  /** The workload runs until this ends, or calls `stop`. */
+  readonly during: (stop: () => void) => Promise<void>;
+};
+
+const RESTORED_ROUND_MS = 1_500;
+/** Time for a resumed server to process the requests that queued up, before the final checks. */
+const DRAIN_MS = 500;
+
+export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<void> {
+  const holdings = createHoldings(stack);
+  const lock = `${plan.prefix}lock`;
+  let backup = null as Uint8Array | null;
+  for (let round = 0; round <= plan.restores; round++) {
+    if (backup !== null) await restore(stack, { backup, holdings, lock });
+    const clients = connectAll(stack);
+    const during = async (stop: () => void) => {
+      if (round > 0) return stack.runtime.sleep(RESTORED_ROUND_MS);
+      const endChanges = stack.startChanges(plan.faultsMs);
+      await injectFaults(stack, rng.fork("faults"), { ms: plan.faultsMs, longPartition: plan.longPartition });
+      if (stack.failDatabases !== undefined) await stack.failDatabases();
+      stop();
+      await endChanges();
+    };
+    const keepBackup = (taken: Uint8Array) => {
+      if (round === 0) backup = taken;
+    };
+    // With several, one is likely to be waiting at the datacenter that is partitioned.
+    const standbys = plan.longPartition && round === 0 ? 4 : 1;
+    const prefix = `${plan.prefix}${round}/`;
+    const { extraActors } = plan;
+    await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys, extraActors });
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** A client for each datacenter. */
+export function connectAll(stack: Stack): Client[] {
+  return [1, 2, 3].map((first) => stack.connect(first));
+}
+
+export async function runRound(
+  stack: Stack,
+  rng: Rng,
+  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, extraActors }: Round,
+): Promise<void> {
+  const actors: Record<string, Actor> = {
+    ...{ history, outcomes, prefixes, bulk, watchers, leases },
+    ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
+    contenders: contenders(holdings, lock),
+    ordered: queuers(holdings, `${lock}-ordered`, 1),
+    semaphore: queuers(holdings, `${lock}-semaphore`, 2),
+    broken: brokenLocks(holdings),
+    backups: backups(keepBackup),
+    boundedReads,
+    ...extraActors,
+  };
+  const stop = new AbortController();
+  const running = Object.entries(actors).map(([name, actor]) => {
+    const own = rng.fork(name);
+    const rest = async (msMax: number) => {
+      await stack.runtime.sleep(msMax * own.next(), [stop.signal]);
+      return !stop.signal.aborted;
+    };
+    return actor({ stack, rng: own, prefix: `${prefix}${name}/`, stopped: stop.signal, client: () => own.pick(clients), rest });
+  });
+  const [checks] = await Promise.all([Promise.all(running), during(() => stop.abort()).finally(() => stop.abort())]);
+  await stack.runtime.sleep(DRAIN_MS);
+  await Promise.all(checks.map((check) => check(rng.pick(clients))));
+}
+
+/** Restores while a client holds the lock. That holder must be notified, and every later one must get a higher token. */
+async function restore(stack: Stack, { backup, holdings, lock }: { backup: Uint8Array; holdings: Holdings; lock: string }): Promise<void> {
+  const old = stack.connect(1);
+  const startedMs = stack.runtime.nowMs();
+  const held = await insist(stack, () => old.elect(lock, "before the restore", { ttlMs: 3_000 }));
+  holdings.acquired(lock, held, { startedMs, isBroken: false });
+  await stack.restore(backup);
+  holdings.recordRestore();
+  stack.count("restore");
+  const client = stack.connect(1);
+  await checkRestored(stack, client, backup);
+  if (!(await eventually(stack, () => held.signal.aborted))) stack.violation("the holder of a lock was not notified of a restore");
+  const first = await insist(stack, () => client.elect(lock, "after the restore", { ttlMs: 3_000 }));
+  holdings.acquired(lock, first, { startedMs: stack.runtime.nowMs(), isBroken: false });
+  await insist(stack, () => first.end());
+  await Promise.all([old.close(), client.close()]);
+}

@@ -1,0 +1,36 @@
+/** One run of the whole-stack campaign on real processes. The seed repeats its choices, but not the timing of the processes. */
+import { createRng } from "../../../../sim/random.ts";
+import type { TortureCluster } from "../../torture/cluster.ts";
+import { wrongInLogs } from "../../torture/logs.ts";
+import { type Plan, runCampaign } from "../campaign.ts";
+import type { Tally } from "../tally.ts";
+import { consoleViews } from "./console-views.ts";
+import { createProcessStack } from "./stack.ts";
+import { checkStores } from "./stores.ts";
+import { watchHandler } from "./watch-handler.ts";
+
+/** @returns the violations */
+export async function runOnProcesses(
+  cluster: TortureCluster,
+  seed: number,
+  count: Tally["count"],
+  fixed: Partial<Plan & { readonly losesDisk: boolean }> = {},
+): Promise<string[]> {
+  const rng = createRng(`stack ${seed}`);
+  const violations: string[] = [];
+  const diedBefore = cluster.died.length;
+  const { losesDisk = createRng(`lost disk ${seed}`).chance(0.4) } = fixed;
+  const stack = createProcessStack(cluster, rng.fork("stack"), { count, violation: (what) => void violations.push(what) }, losesDisk);
+  const plan = {
+    prefix: `${seed}/`,
+    faultsMs: 8_000,
+    longPartition: rng.chance(0.1),
+    restores: rng.chance(0.25) ? rng.between(1, 2) : 0,
+    extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
+  };
+  await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })
+    .then(() => checkStores(cluster, stack))
+    .catch((error) => violations.push(error.stack ?? `${error}`));
+  const crashes = cluster.died.slice(diedBefore).map(({ name, how, tail }) => `${name} crashed (${how}): ${tail.slice(-1_500)}`);
+  return [...violations, ...crashes, ...wrongInLogs(cluster)];
+}

@@ -1,0 +1,74 @@
+/** One seed of the whole-stack campaign in the simulator. The same seed is the same run. */
+
+import { fixedLimits } from "../../../../protocol/limits.ts";
+import { tune } from "../../../../sim/tuning.ts";
+import { createWorld, pause, violate, type World } from "../../../../sim/world.ts";
+import { runCampaign } from "../campaign.ts";
+import type { Tally } from "../tally.ts";
+import { createSimStack, type Shape, type SimStack } from "./stack.ts";
+
+/** In runs with large values, the size limits are smaller by this factor: see sim/tuning.ts. */
+const SCALE = 256;
+/** No run takes this long unless something waits for ever. */
+const HANGS_MS = 900_000;
+
+export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false } = {}): Promise<World> {
+  const world = createWorld(`stack ${seed}`, { keepsLines });
+  const rng = world.rng.fork("plan");
+  const isLarge = rng.chance(0.1);
+  const changes = rng.chance(0.25) ? rng.between(1, 2) : 0;
+  const losses = changes > 0 && rng.chance(0.3) ? 1 : 0;
+  const shape: Shape = {
+    servers: rng.chance(0.25) ? 2 : 1,
+    encodes: isLarge,
+    // Together the large values exceed what one record can hold, as 80 values of 1 MiB do in a server.
+    bulk: isLarge ? { valueBytes: fixedLimits.valueBytesMax / SCALE, keys: 80 } : { valueBytes: 16, keys: 4 },
+    reconfigurations: changes - losses,
+    losses,
+    isLossy: rng.chance(0.3),
+    isObserved: true,
+    count,
+  };
+  const restores = rng.chance(0.1) ? rng.between(1, 2) : 0;
+  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores };
+  world.trace.line([], () => JSON.stringify({ shape, plan }));
+  const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge });
+  if (isLarge) world.limits.encodedBytesMax /= SCALE;
+  try {
+    await simulate(world, shape, async (stack) => {
+      await runCampaign(stack, world.rng.fork("campaign"), plan);
+      for (let waitedMs = 0; stack.servers.openConnections() > 0 && waitedMs < 15_000; waitedMs += 100) await pause(world, 100);
+      if (stack.servers.openConnections() > 0) stack.violation("connections stay open after all clients were closed");
+    });
+  } finally {
+    untune();
+  }
+  return world;
+}
+
+/** Forms a cluster, and runs the story until it ends or something is violated. */
+export async function simulate(world: World, shape: Shape, story: (stack: SimStack) => Promise<void>): Promise<void> {
+  const stack = createSimStack(world, shape);
+  const crash = (error: unknown) => violate(world, "crash", error instanceof Error ? (error.stack ?? error.message) : `${error}`);
+  let isOver = false;
+  process.on("unhandledRejection", crash);
+  world.schedule.after(HANGS_MS, () => violate(world, "stack", "the run does not end"));
+  void stack
+    .form()
+    .then(() => story(stack))
+    .catch(crash)
+    .finally(() => {
+      isOver = true;
+    });
+  try {
+    while (!isOver && world.violation === null) {
+      // One event at a time, because backups and watches yield with setImmediate, which must take next to no virtual time.
+      await world.schedule.run(() => isOver || world.violation !== null || stack.servers.isOutdated(), 1);
+      await stack.servers.update();
+    }
+  } catch (error) {
+    crash(error);
+  } finally {
+    process.off("unhandledRejection", crash);
+  }
+}

@@ -1,0 +1,132 @@
+/** The simulator as a `Stack`: the real client, routes and replicas in virtual time. */
+import { assembleClient } from "../../../../epoxy-client/src/assemble.ts";
+import { restoreKeys } from "../../../../proposals/backup/restore.ts";
+import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
+import { keysOf } from "../../../../server/backup/restore.ts";
+import { type Cluster, type ClusterOptions, createCluster } from "../../../../sim/cluster.ts";
+import { running, type SimDatacenter, suspend } from "../../../../sim/datacenter.ts";
+import { CALM, drawFaultProfile } from "../../../../sim/fault-profile.ts";
+import { hold, startFaults } from "../../../../sim/faults.ts";
+import { createObserver } from "../../../../sim/invariants/observer.ts";
+import { settle } from "../../../../sim/run.ts";
+import { pause, violate, type World } from "../../../../sim/world.ts";
+import type { Stack } from "../stack.ts";
+import { attempt } from "../workload/work.ts";
+import { createAgent } from "./agent.ts";
+import { createRuntime } from "./runtime.ts";
+import { createServers, type Servers } from "./servers.ts";
+
+export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMax"> &
+  Pick<Stack, "bulk" | "count"> & {
+    /** Membership changes and lost datacenters. With more than two, the clients' endpoints could all be gone. */
+    readonly reconfigurations: number;
+    readonly losses: number;
+    /** Whether messages and store operations fail too, as in the simulator's own runs. */
+    readonly isLossy: boolean;
+    /** Whether the invariants of spec/INVARIANTS.md are checked at each write. Their ledger grows with the run. */
+    readonly isObserved: boolean;
+  };
+export type SimStack = Stack & { readonly servers: Servers; cluster(): Cluster; form(): Promise<void> };
+
+/** The workload leaves over a thousand records, and a simulated snapshot transfer takes a round trip for every four (sim/tuning.ts). */
+const JOIN_MS = 300_000;
+
+const unobserved = { datacenterOpened() {}, onRequest() {}, onReply() {} };
+
+export function createSimStack(world: World, shape: Shape): SimStack {
+  const rng = world.rng.fork("stack");
+  const runtime = createRuntime(world, rng.fork("clients"));
+  const observer = createObserver(world);
+  const options = { ...shape, replicas: 3, worker: false, speedup: 1, bandwidths: [null] };
+  let cluster = createCluster(world, { ...options, watch: shape.isObserved ? observer : unobserved });
+  const servers = createServers(world, () => cluster);
+  const datacenterAt = (datacenter: number) => cluster.datacenters[datacenter - 1] as SimDatacenter;
+  const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
+  const form = async () => {
+    if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
+    for (const driver of cluster.drivers) driver.stopped = true;
+  };
+  return {
+    ...{ runtime, servers, form, bulk: shape.bulk, cluster: () => cluster },
+    ...faultsOf(world, { servers, datacenterAt, cluster: () => cluster }),
+    connect(first) {
+      const order = [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
+      return assembleClient({ endpoints: order }, { runtime, agent: createAgent(runtime, servers) });
+    },
+    async importKeys(client, entries) {
+      const size = Math.max(1, Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes));
+      const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, i) => entries.slice(i * size, (i + 1) * size));
+      const tried = await Promise.all(batches.map((batch) => attempt(client.propose(batch.map((entry) => ({ kind: "set", ...entry }))))));
+      return tried.every(({ status }) => status === "ok");
+    },
+    startChanges(withinMs) {
+      const { reconfigurations, losses, isLossy } = shape;
+      if (isLossy) cluster.faultProfile = { ...drawFaultProfile(rng.fork("weather")), crash: 0 };
+      if (reconfigurations + losses > 0) cluster.drive(datacenterAt(1));
+      const faults = { everyMs: isLossy ? 3_000 : 0, reconfigurations, losses, membersEveryMs: withinMs / 3, hours: 0 };
+      const injector = startFaults({ world, cluster, ledger: observer.ledger, faults });
+      return async () => {
+        cluster.faultProfile = CALM;
+        injector.stop();
+        if (reconfigurations + losses > 0) await settle(world, cluster, observer, () => true, JOIN_MS);
+      };
+    },
+    async restore(backup) {
+      for (const driver of cluster.drivers) driver.stopped = true;
+      for (const old of cluster.datacenters) {
+        old.lost = true;
+        for (const process of running(old, "any")) process.kill("the cluster is restored");
+      }
+      const firstDisk = createMemoryDisk();
+      const { limits, formats } = world;
+      const store = openMemoryStore({
+        limits,
+        formats,
+        disk: firstDisk,
+        processId: "restore",
+        later: (ms, run) => void world.schedule.after(ms, run),
+      });
+      const source = {
+        name: "the backup",
+        read: async function* () {
+          yield backup;
+        },
+      };
+      await restoreKeys(keysOf(source), { store, place: "the new storage", incarnation: rng.id(), onProgress() {} });
+      world.rng = rng.fork(rng.id());
+      cluster = createCluster(world, { ...options, encodes: true, watch: unobserved, firstDisk });
+      await form();
+    },
+    violation: (what) => violate(world, "stack", what),
+    count: shape.count,
+  };
+}
+
+type Parts = { readonly servers: Servers; readonly datacenterAt: (datacenter: number) => SimDatacenter; readonly cluster: () => Cluster };
+
+function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Pick<Stack, "pause" | "partition" | "crash" | "slowConnects"> {
+  const rng = world.rng.fork("stack faults");
+  const partition = async (datacenter: number, ms: number) => {
+    hold({ world, cluster: cluster() }, datacenterAt(datacenter), ms);
+    await pause(world, ms);
+  };
+  return {
+    partition,
+    async pause(datacenter, ms) {
+      const processes = running(datacenterAt(datacenter));
+      if (processes.length < 2 && rng.chance(0.3)) suspend(datacenterAt(datacenter), world.schedule.nowMs(), ms);
+      else if (processes.length > 0) rng.pick(processes).pausedUntilMs = world.schedule.nowMs() + ms;
+      await (processes.length < 2 ? partition(datacenter, ms) : pause(world, ms));
+    },
+    async crash(datacenter, ms) {
+      for (const process of running(datacenterAt(datacenter))) process.kill("fault");
+      await pause(world, ms);
+      cluster().boot(datacenterAt(datacenter));
+    },
+    async slowConnects(datacenter, ms, connectMs) {
+      servers.slowConnects(datacenter, connectMs);
+      await pause(world, ms);
+      servers.slowConnects(datacenter, null);
+    },
+  };
+}

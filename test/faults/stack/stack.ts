@@ -1,0 +1,33 @@
+/** The system under test, as the whole-stack campaign sees it. The simulator and real processes both implement it. */
+import type { Client } from "../../../epoxy-client/src/client.ts";
+import type { Runtime } from "../../../epoxy-client/src/runtime.ts";
+
+export type Stack = {
+  readonly runtime: Runtime;
+  /** The size of the values that the workload writes in bulk, and how many it writes below one prefix. */
+  readonly bulk: { readonly valueBytes: number; readonly keys: number };
+  /** A real client with all endpoints, which prefers the datacenter with this number. */
+  connect(first: number): Client;
+  /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */
+  importKeys(client: Client, entries: readonly { readonly key: string; readonly value: string }[]): Promise<boolean>;
+
+  /** Stops one server of the datacenter. It reads the requests that queued up when it resumes. */
+  pause(datacenter: number, ms: number): Promise<void>;
+  /** Partitions the datacenter from its peers. Clients still reach it. */
+  partition(datacenter: number, ms: number): Promise<void>;
+  /** Kills its servers, and restarts them after this time. */
+  crash(datacenter: number, ms: number): Promise<void>;
+  /** For this long, its client connections are closed when idle and take `connectMs` to open. */
+  slowConnects(datacenter: number, ms: number, connectMs: number): Promise<void>;
+  /** Kills the databases, cuts their connections, and may empty one. Only real processes have databases that can fail in these ways. */
+  failDatabases?(): Promise<void>;
+  /** Whether those faults are in progress. Each waits for the recovery from the one before, so their total time has no bound. */
+  areDatabasesFailing?(): boolean;
+  /** Starts membership changes, and any faults that only this implementation has. The returned function ends them, and waits for the cluster. */
+  startChanges(withinMs: number): () => Promise<void>;
+  /** Replaces the cluster with a new one that starts from this backup, at the same client addresses. */
+  restore(backup: Uint8Array): Promise<void>;
+
+  violation(what: string): void;
+  count(what: string): void;
+};

@@ -1,0 +1,113 @@
+/** Keys with leases: they exist while their lease is valid, and are gone once it was revoked. Keys with a TTL: they outlive it, and expire. */
+import type { Client } from "../../../../epoxy-client/src/client.ts";
+import { type Actor, attempt, insist, listing, shortTimeout, type Work } from "./work.ts";
+
+export const leases: Actor = async (work) => {
+  const revoked: string[] = [];
+  const lane = async (name: string, ttlMs: number, readsMax: number) => {
+    const client = work.client();
+    for (let round = 0; await work.rest(500); round++) {
+      const key = `${work.prefix}${name}${round}`;
+      if (await holdAndRevoke(work, client, { key, ttlMs, reads: work.rng.between(1, readsMax) })) revoked.push(key);
+    }
+  };
+  // The long lease outlives snapshot transfers and restarts.
+  const [checkExpiry] = await Promise.all([keysWithTtl(work), lane("short", 4_000, 3), lane("long", 60_000, 100)]);
+  return async (client) => {
+    await checkExpiry(client);
+    const stored = await listing(work.stack, client, work.prefix);
+    for (const key of revoked.filter((each) => stored.has(each)))
+      work.stack.violation(`${key} is ${JSON.stringify(stored.get(key))} after its lease was revoked`);
+  };
+};
+
+type Plan = { readonly key: string; readonly ttlMs: number; readonly reads: number };
+
+/** @returns whether the revocation was acknowledged */
+async function holdAndRevoke(work: Work, client: Client, { key, ttlMs, reads }: Plan): Promise<boolean> {
+  const { stack } = work;
+  const granted = await attempt(client.lease({ ttlMs }));
+  if (granted.status !== "ok") return false;
+  const lease = granted.value;
+  const expectKey = async (when: string) => {
+    const read = await attempt(client.get(key));
+    if (read.status !== "ok" || !lease.isSure()) return;
+    stack.count("lease: key checked");
+    if (read.value?.lease !== lease.id) stack.violation(`${key} is ${JSON.stringify(read.value)} ${when}, while its lease is valid`);
+  };
+  if ((await attempt(client.put(key, "held", { lease }))).status === "ok") {
+    for (let left = reads; left > 0 && (await work.rest(1_500)); left--) {
+      if (work.rng.chance(0.2)) await updateLeased(work, client, key, lease.isValid);
+      await expectKey("after it was written");
+    }
+    const ending = attempt(client.endLease(lease.id, shortTimeout(work, 0.5)));
+    const [ended] = await Promise.all([ending, work.rng.chance(0.5) && updateLeased(work, client, key, () => false)]);
+    stack.count(`endLease: ${ended.status}`);
+    if (ended.status === "fail") await work.rest(4_000).then(() => expectKey("after endLease ended with NothingHappened"));
+  }
+  return (await attempt(lease.end())).status === "ok";
+}
+
+/**
+ * Races with the expiry or revocation of the key's lease, and the final check finds a key that has outlived it. An update rightly creates
+ * a permanent key if its first read finds none, so only then does the function leave the key absent.
+ */
+async function updateLeased(work: Work, client: Client, key: string, mustExist: () => boolean): Promise<void> {
+  const { stack } = work;
+  let wasPresent = false;
+  const change = async (value: unknown) => {
+    if (value === null && mustExist()) stack.violation(`an update found ${key} absent, while its lease is valid`);
+    if (value === null && wasPresent) stack.count("lease: ended during an update");
+    wasPresent ||= value !== null;
+    await work.rest(500);
+    return wasPresent ? `updated at ${stack.runtime.nowMs()}` : null;
+  };
+  const updated = await attempt(client.update(key, change));
+  stack.count(`lease: update ${updated.status}`);
+  if (updated.status === "ok" && updated.value.value !== null && updated.value.lease === undefined)
+    stack.violation(`an update wrote ${key} without its lease`);
+}
+
+/** Guards against a hang only: a healed cluster deletes a key within its TTL and 5 s. */
+const EXPIRY_MS = 120_000;
+
+const keysWithTtl: Actor = async (work) => {
+  const { stack, rng } = work;
+  const prefix = `${work.prefix}ttl/`;
+  const refused: string[] = [];
+  for (let round = 0; await work.rest(1_500); round++) {
+    const [key, ttlMs, client] = [`${prefix}${round}`, rng.pick([2_000, 6_000]), work.client()];
+    const options = rng.chance(0.5) ? { ttlMs, idempotencyKey: key } : { ttlMs };
+    const put = (by: Client) => attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
+    let sinceStartMs = stack.runtime.stopwatch();
+    let written = await put(client);
+    if (written.status === "fail" && options.idempotencyKey !== undefined && (await work.rest(4_000))) {
+      // Nothing was written, so the TTL counts from the start of the retry.
+      sinceStartMs = stack.runtime.stopwatch();
+      written = await put(client);
+    }
+    stack.count(`put with ttlMs: ${written.status}`);
+    if (written.status === "fail") refused.push(key);
+    if (written.status !== "ok") continue;
+    await work.rest(ttlMs);
+    const read = await attempt(client.get(key));
+    // The 2 % are for clock drift, as for the holder of a lease.
+    if (read.status === "ok" && sinceStartMs() < 0.98 * ttlMs) {
+      stack.count("ttl: key checked");
+      if (read.value === null) stack.violation(`${key} is gone ${sinceStartMs()} ms after a put with a TTL of ${ttlMs} ms began`);
+    }
+    if (options.idempotencyKey === undefined) continue;
+    const again = await put(work.client());
+    if (again.status === "ok" ? again.value.instance !== written.value.instance : again.error.code === "idempotencyKeyReused")
+      stack.violation(`the retry of the put of ${key} did not get the first response`);
+  }
+  return async (client) => {
+    const passedMs = stack.runtime.stopwatch();
+    for (const key of refused) {
+      const [read] = (await insist(stack, () => client.propose([{ kind: "get", key }]))).results;
+      if (read?.ok === true && read.value != null) stack.violation(`${key} exists after its put ended with NothingHappened`);
+    }
+    for (; (await listing(stack, client, prefix)).size > 0; await stack.runtime.sleep(500))
+      if (passedMs() > EXPIRY_MS) return stack.violation(`keys with a TTL under ${prefix} do not expire`);
+  };
+};

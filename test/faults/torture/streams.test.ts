@@ -1,0 +1,43 @@
+/** The relay of the campaign, with the streams of real servers on its links. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { PeerRequest } from "../../../protocol/messages.ts";
+import type { Epoch } from "../../../protocol/types.ts";
+import { createRng } from "../../../sim/random.ts";
+import { pair, two } from "../../server/peer-pair.ts";
+import { eventually } from "../../support/api.ts";
+import { freePort } from "../../support/ports.ts";
+import { createLinks } from "./proxy.ts";
+
+const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };
+
+test("streams pass through, close on a partition, and fall back to single messages under other faults", async (t) => {
+  const { app, peers, port } = await pair(t);
+  const links = createLinks();
+  t.after(() => links.close());
+  const relay = await freePort();
+  await links.open(2, relay, port);
+  peers.setAddresses(new Map([[two, `http://127.0.0.1:${relay}`]]));
+  let posts = 0;
+  app.server.on("request", () => void posts++);
+  /** Whether a message arrives, and as what. */
+  const send = async () => {
+    const before = posts;
+    const arrives = await peers.request(two, small, { timeoutMs: 200 }).then(
+      () => true,
+      () => false,
+    );
+    return arrives ? (posts > before ? "posted" : "streamed") : "lost";
+  };
+  const until = (what: string) => eventually(`a message is ${what}`, 10_000, async () => (await send()) === what);
+  await until("streamed");
+  for (const how of ["silent", "refused"] as const) {
+    links.partition(1, 2, how);
+    for (let i = 0; i < 5; i++) assert.equal(await send(), "lost", how);
+    links.heal();
+    await until("streamed");
+  }
+  links.set(1, 2, { delayMs: [1, 2] }, createRng("weather"));
+  await until("posted");
+  for (let i = 0; i < 5; i++) assert.equal(await send(), "posted");
+});
