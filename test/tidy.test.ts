@@ -315,7 +315,7 @@ test("links to a section find its heading", () => {
 test("a page that the code cites is there", () => {
   const pages = texts.filter(({ path }) => path.endsWith(".md")).map(({ path }) => path);
   const missing = texts
-    .filter(({ path }) => path.endsWith(".ts") && !path.startsWith("test/"))
+    .filter(({ path }) => /\.tsx?$/.test(path) && !path.startsWith("test/"))
     .flatMap(({ path, text }) => [...text.matchAll(/[\w/-]+\.md\b/g)].map(([page]) => ({ path, page })))
     .filter(({ page }) => !existsSync(join(root, page)) && !pages.some((each) => each.endsWith(`/${page}`)));
   assert.deepEqual(missing, []);
@@ -324,7 +324,7 @@ test("a page that the code cites is there", () => {
 test('a section that the code cites as PAGE.md, "HEADING" is there', () => {
   const pages = new Map(texts.map(({ path, text }) => [path, text]));
   const cited = texts
-    .filter(({ path }) => /\.(ts|yml)$/.test(path) && !path.startsWith("test/"))
+    .filter(({ path }) => /\.(tsx?|yml)$/.test(path) && !path.startsWith("test/"))
     .flatMap(({ path, text }) =>
       [...text.matchAll(/([\w/-]+\.md), "([^"]+)"/g)].map(([, page = "", heading = ""]) => ({ path, page, heading })),
     );
@@ -338,7 +338,7 @@ test('a section that the code cites as PAGE.md, "HEADING" is there', () => {
 test("a file that the guides for contributors name is there", () => {
   const missing = texts
     .filter(({ path }) => ["ARCHITECTURE.md", "CONTRIBUTING.md"].includes(path))
-    .flatMap(({ path, text }) => [...text.matchAll(/`([a-z][\w./-]*\.(?:ts|mjs|bare))`/g)].map(([, file = ""]) => ({ path, file })))
+    .flatMap(({ path, text }) => [...text.matchAll(/`([a-z][\w./-]*\.(?:tsx?|mjs|bare))`/g)].map(([, file = ""]) => ({ path, file })))
     .filter(({ file }) => !(file.includes("/") ? existsSync(join(root, file)) : texts.some((each) => each.path.endsWith(`/${file}`))));
   assert.deepEqual(missing, []);
 });
@@ -347,7 +347,7 @@ function filesUnder(folder: string): Source[] {
   return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
     const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
     if (entry.isDirectory()) return skipped.has(entry.name) ? [] : filesUnder(path);
-    if (!/\.(ts|mts|mjs|lua|bare|md|json|yml|yaml)$|^\.ci\/run$/.test(path) || path === "npm-shrinkwrap.json") return [];
+    if (!/\.(tsx?|mts|mjs|lua|bare|md|json|yml|yaml)$|^\.ci\/run$/.test(path) || path === "npm-shrinkwrap.json") return [];
     const text = readFileSync(join(root, path), "utf8");
     return [{ path, text, imports: importsOf(text) }];
   });
