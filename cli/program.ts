@@ -11,7 +11,7 @@ import { registerLabCommands } from "./commands/lab-commands.ts";
 import { registerLeaseCommands } from "./commands/lease-commands.ts";
 import { registerProcessCommands } from "./commands/process-commands.ts";
 import { registerSecretsCommands } from "./commands/secrets-commands.ts";
-import { hintForUsage } from "./habits.ts";
+import { hintForUsage } from "./foreign-commands.ts";
 import { io } from "./io.ts";
 import { line } from "./output.ts";
 import { packageRoot } from "./package-root.ts";

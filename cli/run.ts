@@ -3,7 +3,7 @@
 import { CommanderError } from "commander";
 import { RequestError } from "../epoxy-client/src/errors.ts";
 import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
-import { translateHabit } from "./habits.ts";
+import { translateForeignCommand } from "./foreign-commands.ts";
 import { io } from "./io.ts";
 import { json, note } from "./output.ts";
 import { buildProgram } from "./program.ts";
@@ -16,7 +16,7 @@ export async function run(args: readonly string[]): Promise<void> {
     wantsJson = command.optsWithGlobals<{ json?: boolean }>().json === true;
   });
   try {
-    await program.parseAsync(translateHabit(program, args), { from: "user" });
+    await program.parseAsync(translateForeignCommand(program, args), { from: "user" });
   } catch (error) {
     report(error, program.args[0], wantsJson);
   }

@@ -29,6 +29,9 @@ export type ProposeInput = {
 };
 export type ProposeResult = { readonly instance: InstanceId; readonly path: CommitPath; readonly outcome: EntryOutcome };
 
+/** Commits the commands and resolves once they are executed here. It throws what `Replica.propose` throws. */
+export type Propose = (input: ProposeInput) => Promise<ProposeResult>;
+
 export type ReadMode = "linearizable" | "local" | "optimistic";
 
 /** Wraps the step of a read that loads the value from the store. It may delay that step, or fail the read by throwing. */

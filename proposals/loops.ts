@@ -3,14 +3,14 @@
 import { linkOf } from "../protocol/chain.ts";
 import type { Context } from "./core/context.ts";
 import { loadIdentity } from "./core/identity.ts";
-import { moveNames } from "./execution/move-names.ts";
 import { refreshProgress } from "./execution/progress.ts";
+import { closeOldBuckets } from "./idempotency/buckets.ts";
 import { loadMembers } from "./membership/members.ts";
 import type { Parts } from "./parts.ts";
 import { repairCorruption } from "./recovery/corruption.ts";
 import { verifyStorage } from "./recovery/storage-check.ts";
 import { catchUp } from "./sync/catch-up.ts";
-import { closeOldBuckets } from "./write/buckets.ts";
+import { moveNames } from "./sync/move-names.ts";
 
 export function startLoops(parts: Parts, which: "all" | "sync"): readonly Promise<void>[] {
   const { ctx, leases } = parts;

@@ -1,4 +1,6 @@
 /** Builds and wires the parts of one replica process. Each part owns its state, and receives the parts that it calls. */
+
+import type { Propose } from "./api.ts";
 import type { Context } from "./core/context.ts";
 import { createPeerCounters, type PeerCounters } from "./core/peer-counters.ts";
 import { createProcessHeartbeats, type ProcessHeartbeats } from "./core/processes.ts";
@@ -41,7 +43,7 @@ import { createBackpressure } from "./write/backpressure.ts";
 import { createWriteBatcher, type WriteBatcher } from "./write/batch.ts";
 import { createContention } from "./write/contention.ts";
 import { leadOrLeave } from "./write/lead.ts";
-import { createProposer, type Propose } from "./write/propose.ts";
+import { createProposer } from "./write/propose.ts";
 import { createSlots } from "./write/slots.ts";
 import { submitBatch } from "./write/submit.ts";
 

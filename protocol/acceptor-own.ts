@@ -14,8 +14,8 @@ import {
   notVoting,
   recordIn,
   refusesNew,
-  type Standing,
-  standingOf,
+  type VoterState,
+  voterStateOf,
 } from "./epoch-fence.ts";
 import { covers } from "./frontier.ts";
 import { ownerOf } from "./ids.ts";
@@ -36,11 +36,11 @@ export function submit(
   limits: Limits,
 ): Step<{ kind: "submitted"; payload: Payload; deps: Deps } | { kind: "slotTaken" } | RefusedByEpoch> {
   const { id } = input;
-  const standing = standingOf(view);
-  const refused = refusesNew(standing);
+  const state = voterStateOf(view);
+  const refused = refusesNew(state);
   if (refused !== null) return { reply: refused, writes: [] };
-  assert(standing !== null && standing.link !== null, "a replica that does not vote was not refused");
-  const { replica, chain, link, progress } = standing;
+  assert(state !== null && state.link !== null, "a replica that does not vote was not refused");
+  const { replica, chain, link, progress } = state;
   assert(ownerOf(id) === replica.self, `slot of replica ${ownerOf(id)} submitted by ${replica.self}`);
   // Step 9. The record of an executed slot may be dropped already. A slot that an earlier epoch could have decided is never used again.
   const before = getInstance(view, id);
@@ -73,38 +73,38 @@ export function fastCommit(
   input: { id: InstanceId },
   limits: Limits,
 ): Step<{ kind: "committed"; value: Value; deps: Deps } | { kind: "lost" }> {
-  const { standing, record } = ownRound(view, input.id);
+  const { state, record } = ownRound(view, input.id);
   if (record?.phase === "committed" && record.path === "fast" && record.value !== null) {
     return { reply: { kind: "committed", value: record.value, deps: record.deps }, writes: [] };
   }
   if (record === null || record.phase !== "preaccepted" || record.ballot.counter !== 0) return { reply: { kind: "lost" }, writes: [] };
-  if (chainOutcomeOf(standing.chain, record.epoch, input.id) !== "open") return { reply: { kind: "lost" }, writes: [] };
+  if (chainOutcomeOf(state.chain, record.epoch, input.id) !== "open") return { reply: { kind: "lost" }, writes: [] };
   const { epoch, initPayload: value, initDeps: deps } = record;
   assert(value !== null && deps !== null, "pre-accepted without its initial value");
   return {
     reply: { kind: "committed", value, deps },
-    writes: commitInstance(view, standing, { id: input.id, epoch, value, deps, path: "fast" }, limits),
+    writes: commitInstance(view, state, { id: input.id, epoch, value, deps, path: "fast" }, limits),
   };
 }
 
 /** Step 20: from here on the instance cannot be committed on the fast path. `deps` is the union of the replies. */
 export function selfAccept(view: View, input: { id: InstanceId; deps: Deps }): Step<{ kind: "accepted" } | { kind: "lost" }> {
   const { id, deps } = input;
-  const { standing, record } = ownRound(view, id);
+  const { state, record } = ownRound(view, id);
   if (record === null || record.ballot.counter !== 0) return { reply: { kind: "lost" }, writes: [] };
   if (record.phase === "accepted" && sameDeps(record.deps, deps)) return { reply: { kind: "accepted" }, writes: [] };
-  if (record.phase !== "preaccepted" || record.epoch !== standing.replica.epoch) return { reply: { kind: "lost" }, writes: [] };
-  if (!standing.voter || !mayTake(standing, id) || chainOutcomeOf(standing.chain, record.epoch, id) !== "open")
+  if (record.phase !== "preaccepted" || record.epoch !== state.replica.epoch) return { reply: { kind: "lost" }, writes: [] };
+  if (!state.voter || !mayTake(state, id) || chainOutcomeOf(state.chain, record.epoch, id) !== "open")
     return { reply: { kind: "lost" }, writes: [] };
   const accepted: InstanceRecord = { ...record, phase: "accepted", acceptedBallot: record.ballot, value: record.initPayload, deps };
   return { reply: { kind: "accepted" }, writes: [putInstance(accepted)] };
 }
 
-function ownRound(view: View, id: InstanceId): { standing: Standing; record: InstanceRecord | null } {
-  const standing = standingOf(view);
-  assert(standing !== null, "a replica without identity leads nothing");
-  assert(ownerOf(id) === standing.replica.self, `round 0 of replica ${ownerOf(id)} at ${standing.replica.self}`);
-  return { standing, record: getInstance(view, id) };
+function ownRound(view: View, id: InstanceId): { state: VoterState; record: InstanceRecord | null } {
+  const state = voterStateOf(view);
+  assert(state !== null, "a replica without identity leads nothing");
+  assert(ownerOf(id) === state.replica.self, `round 0 of replica ${ownerOf(id)} at ${state.replica.self}`);
+  return { state, record: getInstance(view, id) };
 }
 
 /**
@@ -117,13 +117,13 @@ export function ownCommit(
   input: CommitInput & { path: CommitPath },
   limits: Limits,
 ): Step<{ kind: "committed"; value: Value; deps: Deps } | { kind: "lost" }> {
-  const standing = standingOf(view);
-  assert(standing !== null, "a replica without identity decides nothing");
-  const dropped = getInstance(view, input.id) === null && covers(standing.progress.executed, input.id);
-  if (dropped || covers(standing.progress.globalFloor, input.id)) return { reply: { kind: "lost" }, writes: [] };
+  const state = voterStateOf(view);
+  assert(state !== null, "a replica without identity decides nothing");
+  const dropped = getInstance(view, input.id) === null && covers(state.progress.executed, input.id);
+  if (dropped || covers(state.progress.globalFloor, input.id)) return { reply: { kind: "lost" }, writes: [] };
   const { value } = input;
   const deps = value === "nop" ? NO_DEPS : input.deps;
-  return { reply: { kind: "committed", value, deps }, writes: commitInstance(view, standing, input, limits) };
+  return { reply: { kind: "committed", value, deps }, writes: commitInstance(view, state, input, limits) };
 }
 
 /**
@@ -138,9 +138,9 @@ export function startRecovery(
   { kind: "started"; ballot: Ballot; epoch: Epoch } | { kind: "committed"; value: Value; deps: Deps } | { kind: "settled" } | RefusedByEpoch
 > {
   const { id, self, above } = input;
-  const standing = standingOf(view);
-  if (standing === null) return { reply: notVoting(null), writes: [] };
-  const { replica, chain, progress } = standing;
+  const state = voterStateOf(view);
+  if (state === null) return { reply: notVoting(null), writes: [] };
+  const { replica, chain, progress } = state;
   assert(replica.self === self, `replica ${replica.self} requested a ballot of ${self}`);
   const known = getInstance(view, id);
   if (covers(progress.globalFloor, id) || (known === null && covers(progress.executed, id)))
@@ -149,13 +149,13 @@ export function startRecovery(
     assert(known.value !== null, "committed without a value");
     return { reply: { kind: "committed", value: known.value, deps: known.deps }, writes: [] };
   }
-  if (!standing.voter) return { reply: notVoting(standing), writes: [] };
+  if (!state.voter) return { reply: notVoting(state), writes: [] };
   const outcome = isOf(known, replica.epoch) ? chainOutcomeOf(chain, replica.epoch, id) : chainOutcomeOfSlot(chain, replica.epoch, id);
   if (outcome === "nop") return { reply: { kind: "committed", value: "nop", deps: NO_DEPS }, writes: [] };
   // An earlier epoch decided it, and this replica lacks the value. The value is fetched. There is no second vote on it.
-  if (outcome === "earlier") return { reply: notVoting(standing), writes: [] };
+  if (outcome === "earlier") return { reply: notVoting(state), writes: [] };
   // The id may belong to the next epoch.
-  if (!mayTake(standing, id)) return { reply: { kind: "frozen", epoch: replica.epoch }, writes: [] };
+  if (!mayTake(state, id)) return { reply: { kind: "frozen", epoch: replica.epoch }, writes: [] };
   const record = recordIn(known, replica.epoch) ?? blankInstance(replica.epoch, id);
   const ballot = nextBallot(seenBallot(record.ballot, above), self);
   return { reply: { kind: "started", ballot, epoch: replica.epoch }, writes: [putInstance({ ...record, ballot })] };

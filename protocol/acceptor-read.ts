@@ -1,7 +1,7 @@
 /** A voter's side of a linearizable read (spec/PROPOSAL.md steps 58 and 59). */
 import { assert } from "./assert.ts";
 import { pagesAbove } from "./conflict-index.ts";
-import { chainOutcomeOf, notVoting, refusesNew, type Standing, staleEpoch, standingOf } from "./epoch-fence.ts";
+import { chainOutcomeOf, notVoting, refusesNew, staleEpoch, type VoterState, voterStateOf } from "./epoch-fence.ts";
 import { covers, maxFrontier } from "./frontier.ts";
 import { getIndexed } from "./instance.ts";
 import type { PeerReplyOf, RefusedByEpoch } from "./messages.ts";
@@ -20,24 +20,24 @@ export function readIndex(
   executedThere: Frontier = [],
   announce: (ids: readonly InstanceId[]) => void = () => undefined,
 ): Step<PeerReplyOf<"readIndexOk"> | RefusedByEpoch> {
-  const standing = readerStanding(view, epoch);
-  if ("kind" in standing) return { reply: standing, writes: [] };
-  const floor = maxFrontier([standing.progress.globalFloor, executedThere]);
+  const state = readerState(view, epoch);
+  if ("kind" in state) return { reply: state, writes: [] };
+  const floor = maxFrontier([state.progress.globalFloor, executedThere]);
   const ids = new Set<InstanceId>();
   let hasAdders = false;
   for (const footprint of wanted) {
     for (const { id, access } of pagesAbove(view, footprint, floor).flatMap(({ entries }) => entries)) {
       // An add that the reader has executed counts too: a later add may come that does not wait for it.
-      if (access === "add" && !covers(standing.progress.globalFloor, id)) hasAdders = true;
+      if (access === "add" && !covers(state.progress.globalFloor, id)) hasAdders = true;
       if (access !== "read" && !covers(floor, id)) ids.add(id);
     }
   }
   const found = [...ids].sort((a, b) => a - b);
   // Instances that are executed here are listed even if they are Nops. After an outage a reader lacks thousands of them, and the voter
   // would have to load the whole value of each one to filter out the Nops.
-  const isPassed = (id: InstanceId) => covers(standing.progress.executed, id);
+  const isPassed = (id: InstanceId) => covers(state.progress.executed, id);
   announce(found.filter((id) => !isPassed(id)));
-  const named = found.filter((id) => isPassed(id) || !isNop(view, standing, id));
+  const named = found.filter((id) => isPassed(id) || !isNop(view, state, id));
   return { reply: { kind: "readIndexOk", ids: named, hasAdders, globalFloor: floor }, writes: [] };
 }
 
@@ -46,26 +46,26 @@ export function readIndex(
  * arrived, and before this step runs.
  */
 export function readOpen(view: View, epoch: Epoch, open: readonly InstanceId[]): Step<PeerReplyOf<"readIndexOk"> | RefusedByEpoch> {
-  const standing = readerStanding(view, epoch);
-  if ("kind" in standing) return { reply: standing, writes: [] };
-  const { executed } = standing.progress;
+  const state = readerState(view, epoch);
+  if ("kind" in state) return { reply: state, writes: [] };
+  const { executed } = state.progress;
   const ids = open.filter((id) => !covers(executed, id));
   return { reply: { kind: "readIndexOk", ids, hasAdders: true, globalFloor: executed }, writes: [] };
 }
 
-/** Step 59: the standing of a voter of exactly this epoch, or the refusal to send to the reader. */
-function readerStanding(view: View, epoch: Epoch): Standing | RefusedByEpoch {
-  const standing = standingOf(view);
-  if (standing !== null && epoch < standing.replica.epoch) return staleEpoch(standing, epoch);
-  if (standing !== null && epoch > standing.replica.epoch) return notVoting(standing);
-  const refused = refusesNew(standing);
+/** Step 59: the state of a voter of exactly this epoch, or the refusal to send to the reader. */
+function readerState(view: View, epoch: Epoch): VoterState | RefusedByEpoch {
+  const state = voterStateOf(view);
+  if (state !== null && epoch < state.replica.epoch) return staleEpoch(state, epoch);
+  if (state !== null && epoch > state.replica.epoch) return notVoting(state);
+  const refused = refusesNew(state);
   if (refused !== null) return refused;
-  assert(standing !== null, "a replica without identity was not refused");
-  return standing;
+  assert(state !== null, "a replica without identity was not refused");
+  return state;
 }
 
-function isNop(view: View, standing: Standing, id: InstanceId): boolean {
-  const record = getIndexed(view, standing, id);
+function isNop(view: View, state: VoterState, id: InstanceId): boolean {
+  const record = getIndexed(view, state, id);
   if (record === null) return false;
-  return record.phase === "committed" ? record.value === "nop" : chainOutcomeOf(standing.chain, record.epoch, id) === "nop";
+  return record.phase === "committed" ? record.value === "nop" : chainOutcomeOf(state.chain, record.epoch, id) === "nop";
 }

@@ -2,7 +2,7 @@
 import { compareBallots } from "./ballot.ts";
 import { register } from "./conflict-index.ts";
 import { hasDep, sameDeps } from "./deps.ts";
-import { chainOutcomeOf, type Standing } from "./epoch-fence.ts";
+import { chainOutcomeOf, type VoterState } from "./epoch-fence.ts";
 import { getIndexed, putInstance } from "./instance.ts";
 import type { Limits } from "./limits.ts";
 import type { AcceptorReply, AcceptorRequest, ValidateConflict } from "./messages.ts";
@@ -14,7 +14,7 @@ type ValidateRequest = Extract<AcceptorRequest, { kind: "validate" }>;
 /** The scan and the entry in the index are one step. From then on every conflicting PreAccept at this replica gets `id` into its deps. */
 export function onValidate(
   view: View,
-  standing: Standing,
+  state: VoterState,
   record: InstanceRecord,
   request: ValidateRequest,
   limits: Limits,
@@ -26,10 +26,10 @@ export function onValidate(
   if (compareBallots(record.ballot, ballot) !== 0 || !sameInit) {
     return { reply: { kind: "nack", id, ballot: record.ballot }, writes: [] };
   }
-  const registration = register(view, { id, payload, known: deps.floor, progress: standing.progress }, limits);
+  const registration = register(view, { id, payload, known: deps.floor, progress: state.progress }, limits);
   const conflicts: ValidateConflict[] = [];
   for (const other of [...registration.conflicts].sort((a, b) => a - b)) {
-    const conflict = invalidating(view, standing, request, other);
+    const conflict = invalidating(view, state, request, other);
     if (conflict !== null) conflicts.push(conflict);
   }
   // Step 39: phase, value, deps and accepted ballot stay as they are.
@@ -39,9 +39,9 @@ export function onValidate(
 }
 
 /** Step 38: `other`, if neither instance depends on the other one, or if it may end so. null: `other` does not speak against the value. */
-function invalidating(view: View, standing: Standing, { id, epoch, deps }: ValidateRequest, other: InstanceId): ValidateConflict | null {
+function invalidating(view: View, state: VoterState, { id, epoch, deps }: ValidateRequest, other: InstanceId): ValidateConflict | null {
   if (hasDep(deps, other)) return null;
-  const record = getIndexed(view, standing, other);
+  const record = getIndexed(view, state, other);
   // The global floor passed `other` only because the owner knows that `id` is decided (step 57). Rules a and b find a value that was
   // decided by accepts. So `id` was committed fast, and this scan must not speak against that.
   if (record === null) return null;
@@ -51,5 +51,5 @@ function invalidating(view: View, standing: Standing, { id, epoch, deps }: Valid
     return record.value !== "nop" && !hasDep(record.deps, id) ? { id: other, committed: true } : null;
   }
   if (record.initDeps === null || hasDep(record.initDeps, id)) return null;
-  return chainOutcomeOf(standing.chain, epoch, other) === "nop" ? null : { id: other, committed: false };
+  return chainOutcomeOf(state.chain, epoch, other) === "nop" ? null : { id: other, committed: false };
 }

@@ -16,9 +16,9 @@ import {
   mayTake,
   notVoting,
   recordIn,
-  type Standing,
   staleEpoch,
-  standingOf,
+  type VoterState,
+  voterStateOf,
 } from "./epoch-fence.ts";
 import { covers } from "./frontier.ts";
 import { ownerOf } from "./ids.ts";
@@ -43,22 +43,22 @@ type AcceptorStep = Step<AcceptorReply>;
  * @throws Contradiction for a Commit that differs from the decision that is committed here
  */
 export function stepAcceptor(view: View, request: AcceptorRequest, limits: Limits): AcceptorStep {
-  const standing = standingOf(view);
-  if (standing === null) return replyOnly(notVoting(null));
+  const state = voterStateOf(view);
+  if (state === null) return replyOnly(notVoting(null));
   const { id } = request;
   const notice = request.kind === "commit" || request.kind === "waiting";
   // Step 2.
-  if (covers(standing.progress.globalFloor, id)) return replyOnly(notice ? { kind: "ok" } : { kind: "settled", id });
+  if (covers(state.progress.globalFloor, id)) return replyOnly(notice ? { kind: "ok" } : { kind: "settled", id });
   switch (request.kind) {
     case "commit":
-      return onCommit(view, standing, request, limits);
+      return onCommit(view, state, request, limits);
     case "waiting":
-      return onWaiting(view, standing, request);
+      return onWaiting(view, state, request);
     case "preAccept":
     case "accept":
     case "recover":
     case "validate":
-      return fence(view, standing, request) ?? vote(view, standing, request, limits);
+      return fence(view, state, request) ?? vote(view, state, request, limits);
     default:
       return unreachable(request);
   }
@@ -73,8 +73,8 @@ function committed(id: InstanceId, value: Value, deps: Deps): AcceptorStep {
 }
 
 /** Steps 3 to 7. null: the request may get a vote. */
-function fence(view: View, standing: Standing, request: VoteRequest): AcceptorStep | null {
-  const { replica, chain } = standing;
+function fence(view: View, state: VoterState, request: VoteRequest): AcceptorStep | null {
+  const { replica, chain } = state;
   const { id, epoch } = request;
   const known = getInstance(view, id);
   // The reply names no epoch, so the sender would store the decision under its own. Reveal it only to requests of the same epoch.
@@ -84,35 +84,35 @@ function fence(view: View, standing: Standing, request: VoteRequest): AcceptorSt
   // Step 3. The chain says which ids of a closed epoch are Nops. A settled instance that is not here must come from a member that has it.
   if (epoch < replica.epoch) {
     if (decided !== null) return decided;
-    return request.kind !== "preAccept" && outcome === "nop" ? committed(id, "nop", NO_DEPS) : replyOnly(staleEpoch(standing, epoch));
+    return request.kind !== "preAccept" && outcome === "nop" ? committed(id, "nop", NO_DEPS) : replyOnly(staleEpoch(state, epoch));
   }
   // Steps 4 and 5.
-  if (epoch > replica.epoch || !standing.voter) return replyOnly(notVoting(standing));
+  if (epoch > replica.epoch || !state.voter) return replyOnly(notVoting(state));
   if (decided !== null) return decided;
-  if (known?.phase === "committed") return replyOnly(known.epoch < epoch ? notVoting(standing) : { kind: "frozen", epoch });
+  if (known?.phase === "committed") return replyOnly(known.epoch < epoch ? notVoting(state) : { kind: "frozen", epoch });
   // Step 7, before step 6: the owner learns that the epoch is ending, and retries in the next one.
-  if (request.kind === "preAccept" && standing.frozen) return replyOnly({ kind: "frozen", epoch });
+  if (request.kind === "preAccept" && state.frozen) return replyOnly({ kind: "frozen", epoch });
   // Step 6. An instance of an earlier epoch that came with a snapshot has no record here, and there is nothing to vote on.
   if (outcome === "nop") return committed(id, "nop", NO_DEPS);
-  if (outcome === "earlier" || (known === null && covers(standing.progress.executed, id))) return replyOnly(notVoting(standing));
+  if (outcome === "earlier" || (known === null && covers(state.progress.executed, id))) return replyOnly(notVoting(state));
   // Step 7. Until K is known, a Nop may be accepted: a slow quorum has joined the recovery that proposes it, so K will have the id.
   const isNop = request.kind === "accept" && request.value === "nop" && linkOf(chain, epoch + 1) === null;
-  return isNop || mayTake(standing, id) ? null : replyOnly({ kind: "frozen", epoch });
+  return isNop || mayTake(state, id) ? null : replyOnly({ kind: "frozen", epoch });
 }
 
 /** The request is of this replica's epoch, this replica votes in it, and the instance is not decided here. */
-function vote(view: View, standing: Standing, request: VoteRequest, limits: Limits): AcceptorStep {
+function vote(view: View, state: VoterState, request: VoteRequest, limits: Limits): AcceptorStep {
   const { id, epoch } = request;
   const record = recordIn(getInstance(view, id), epoch) ?? blankInstance(epoch, id);
-  if (request.kind === "preAccept") return onPreAccept(view, standing, record, request, limits);
-  if (!isValidBallot(standing.link, record, request)) return nack(record);
+  if (request.kind === "preAccept") return onPreAccept(view, state, record, request, limits);
+  if (!isValidBallot(state.link, record, request)) return nack(record);
   switch (request.kind) {
     case "accept":
-      return onAccept(view, standing, record, request, limits);
+      return onAccept(view, state, record, request, limits);
     case "recover":
       return onRecover(record, request);
     case "validate":
-      return onValidate(view, standing, record, request, limits);
+      return onValidate(view, state, record, request, limits);
     default:
       return unreachable(request);
   }
@@ -131,13 +131,7 @@ function isValidBallot(link: ChainLink | null, record: InstanceRecord, request: 
 }
 
 /** Steps 12 to 15. */
-function onPreAccept(
-  view: View,
-  standing: Standing,
-  record: InstanceRecord,
-  request: RequestOf<"preAccept">,
-  limits: Limits,
-): AcceptorStep {
+function onPreAccept(view: View, state: VoterState, record: InstanceRecord, request: RequestOf<"preAccept">, limits: Limits): AcceptorStep {
   const { id, payload, deps: ownerDeps } = request;
   // Step 12: this replica joined a recovery, or the owner itself has already sent Accept.
   if (record.ballot.counter !== 0 || record.phase === "accepted") return nack(record);
@@ -150,11 +144,11 @@ function onPreAccept(
       sameDeps(record.initDeps, ownerDeps);
     return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);
   }
-  if (standing.link === null || !standing.link.voters.includes(ownerOf(id))) return nack(record);
+  if (state.link === null || !state.link.voters.includes(ownerOf(id))) return nack(record);
   // Step 14. Every conflict known here counts, even a later slot of the owner's own column. Several processes reserve slots in blocks, so
   // the order of the slots is not the order of submission. An id too many in the deps does no harm.
-  const { settled } = standing.link;
-  const { conflicts, writes } = register(view, { id, payload, known: ownerDeps.floor, progress: standing.progress }, limits);
+  const { settled } = state.link;
+  const { conflicts, writes } = register(view, { id, payload, known: ownerDeps.floor, progress: state.progress }, limits);
   const deps = makeDeps(ownerDeps.floor, [...ownerDeps.explicit, ...conflicts.filter((other) => !inSettled(settled, other))]);
   // The owner is far behind. The ids that all voters add must fit into one message, so the instance is refused and recovered as a Nop.
   if (deps.explicit.length > ownerDeps.explicit.length + limits.submitDepsMax) return nack(record);
@@ -164,7 +158,7 @@ function onPreAccept(
 }
 
 /** Steps 21 to 23. */
-function onAccept(view: View, standing: Standing, record: InstanceRecord, request: RequestOf<"accept">, limits: Limits): AcceptorStep {
+function onAccept(view: View, state: VoterState, record: InstanceRecord, request: RequestOf<"accept">, limits: Limits): AcceptorStep {
   const { id, ballot, value } = request;
   const deps = value === "nop" ? NO_DEPS : request.deps;
   // Step 22.
@@ -175,7 +169,7 @@ function onAccept(view: View, standing: Standing, record: InstanceRecord, reques
     return same ? replyOnly({ kind: "acceptOk", id, ballot }) : nack(record);
   }
   // Step 23.
-  const taken = takeValue(view, standing, record, value, limits);
+  const taken = takeValue(view, state, record, value, limits);
   const next: InstanceRecord = { ...record, phase: "accepted", ballot, acceptedBallot: ballot, value: taken.value, deps };
   return { reply: { kind: "acceptOk", id, ballot }, writes: [...taken.writes, putInstance(next)] };
 }
@@ -207,16 +201,16 @@ function recoverOk(record: InstanceRecord, ballot: Ballot): AcceptorReply {
 }
 
 /** Steps 25 to 27: voters and learners take a commit of any epoch, because every replica has the same decision. */
-function onCommit(view: View, standing: Standing, { id, epoch, value, deps }: RequestOf<"commit">, limits: Limits): AcceptorStep {
-  return { reply: { kind: "ok" }, writes: commitInstance(view, standing, { id, epoch, value, deps, path: null }, limits) };
+function onCommit(view: View, state: VoterState, { id, epoch, value, deps }: RequestOf<"commit">, limits: Limits): AcceptorStep {
+  return { reply: { kind: "ok" }, writes: commitInstance(view, state, { id, epoch, value, deps, path: null }, limits) };
 }
 
 /** Step 45: the notice is a fact about the past, which is true in every ballot. So the highest count is kept. */
-function onWaiting(view: View, standing: Standing, { id, epoch, count }: RequestOf<"waiting">): AcceptorStep {
-  const { replica, chain, progress } = standing;
+function onWaiting(view: View, state: VoterState, { id, epoch, count }: RequestOf<"waiting">): AcceptorStep {
+  const { replica, chain, progress } = state;
   const known = getInstance(view, id);
   const late = known?.phase === "committed" || (known === null && covers(progress.executed, id));
-  if (late || epoch !== replica.epoch || !standing.voter || chainOutcomeOf(chain, epoch, id) !== "open") return replyOnly({ kind: "ok" });
+  if (late || epoch !== replica.epoch || !state.voter || chainOutcomeOf(chain, epoch, id) !== "open") return replyOnly({ kind: "ok" });
   const record = recordIn(known, epoch) ?? blankInstance(epoch, id);
   if (count <= record.waitingCount) return replyOnly({ kind: "ok" });
   return { reply: { kind: "ok" }, writes: [putInstance({ ...record, waitingCount: count })] };

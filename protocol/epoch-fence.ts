@@ -6,7 +6,7 @@ import { inSettled } from "./settled.ts";
 import type { ChainLink, Epoch, InstanceId, InstanceRecord, Progress, ReplicaId, ReplicaState, Settled, View } from "./types.ts";
 
 /** The epoch, the configuration and the progress of this replica. Each step reads them once. */
-export type Standing = {
+export type VoterState = {
   readonly replica: ReplicaState;
   readonly chain: readonly ChainLink[];
   /** The link of the replica's own epoch. null: the replica is learning and has activated no epoch. */
@@ -18,7 +18,7 @@ export type Standing = {
 };
 
 /** null for a replica without identity. */
-export function standingOf(view: View): Standing | null {
+export function voterStateOf(view: View): VoterState | null {
   const replica = view.get("replica", "");
   if (replica === null) return null;
   const chain = chainOf(view);
@@ -98,26 +98,26 @@ export function recordIn(record: InstanceRecord | null, epoch: Epoch): InstanceR
 }
 
 /** Step 7: whether this voter may join a recovery of `id`, validate it, or accept a command for it. */
-export function mayTake(standing: Standing, id: InstanceId): boolean {
-  if (!standing.frozen) return true;
-  const next = linkOf(standing.chain, standing.replica.epoch + 1);
-  const allowed = next === null ? standing.replica.reported : next.settled;
+export function mayTake(state: VoterState, id: InstanceId): boolean {
+  if (!state.frozen) return true;
+  const next = linkOf(state.chain, state.replica.epoch + 1);
+  const allowed = next === null ? state.replica.reported : next.settled;
   return allowed !== null && inSettled(allowed, id);
 }
 
 /** Steps 4, 5 and 7, for a request that starts something new in the replica's own epoch. null: it is not refused. */
-export function refusesNew(standing: Standing | null): RefusedByEpoch | null {
-  if (standing === null || !standing.voter) return notVoting(standing);
-  return standing.frozen ? { kind: "frozen", epoch: standing.replica.epoch } : null;
+export function refusesNew(state: VoterState | null): RefusedByEpoch | null {
+  if (state === null || !state.voter) return notVoting(state);
+  return state.frozen ? { kind: "frozen", epoch: state.replica.epoch } : null;
 }
 
-export function notVoting(standing: Standing | null): RefusedByEpoch {
-  if (standing === null) return { kind: "notVoting", epoch: 0, status: "joining" };
-  const { replica, chain } = standing;
+export function notVoting(state: VoterState | null): RefusedByEpoch {
+  if (state === null) return { kind: "notVoting", epoch: 0, status: "joining" };
+  const { replica, chain } = state;
   return { kind: "notVoting", epoch: replica.epoch, status: statusOf(replica, chain, null) };
 }
 
 /** The reply to a sender in an older epoch, with the links that it lacks. */
-export function staleEpoch(standing: Standing, epoch: Epoch): RefusedByEpoch {
-  return { kind: "staleEpoch", links: standing.chain.slice(epoch) };
+export function staleEpoch(state: VoterState, epoch: Epoch): RefusedByEpoch {
+  return { kind: "staleEpoch", links: state.chain.slice(epoch) };
 }

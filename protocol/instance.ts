@@ -3,7 +3,7 @@ import { assert, Contradiction } from "./assert.ts";
 import { ownerBallot } from "./ballot.ts";
 import { register } from "./conflict-index.ts";
 import { NO_DEPS, sameDeps } from "./deps.ts";
-import { chainOutcomeOf, recordIn, type Standing } from "./epoch-fence.ts";
+import { chainOutcomeOf, recordIn, type VoterState } from "./epoch-fence.ts";
 import { covers } from "./frontier.ts";
 import { instanceName } from "./ids.ts";
 import type { Limits } from "./limits.ts";
@@ -39,7 +39,7 @@ export function getInstance(view: View, id: InstanceId): InstanceRecord | null {
  * The record of an id that is in the conflict index. Null if all members have executed the instance and its record was pruned. It is then
  * below the global floor, or below the floor of earlier data that a resync discarded (RECONFIGURE 10b).
  */
-export function getIndexed(view: View, { progress }: Standing, id: InstanceId): InstanceRecord | null {
+export function getIndexed(view: View, { progress }: VoterState, id: InstanceId): InstanceRecord | null {
   const record = getInstance(view, id);
   assert(record !== null || covers(progress.executed, id), `${instanceName(id)} is in the index without a record`);
   return record;
@@ -63,22 +63,22 @@ export type CommitInput = {
  *
  * @throws Contradiction if the instance is committed with another decision, or if its epoch was closed without it
  */
-export function commitInstance(view: View, standing: Standing, input: CommitInput, limits: Limits): Write[] {
+export function commitInstance(view: View, state: VoterState, input: CommitInput, limits: Limits): Write[] {
   const { id, epoch, value, path } = input;
   const deps = value === "nop" ? NO_DEPS : input.deps;
   const known = getInstance(view, id);
   // Step 27: the instance came with a snapshot, or was dropped. With a new record it would be executed twice.
-  if (known === null && covers(standing.progress.executed, id)) return [];
+  if (known === null && covers(state.progress.executed, id)) return [];
   if (known?.phase === "committed") {
     if (known.value === null || !sameValue(known.value, value)) throw new Contradiction(`${instanceName(id)}: two values committed`);
     if (!sameDeps(known.deps, deps)) throw new Contradiction(`${instanceName(id)}: two dependency sets committed`);
     return known.path === null && path !== null ? [putInstance({ ...known, path })] : [];
   }
-  if (value !== "nop" && chainOutcomeOf(standing.chain, epoch, id) === "nop") {
+  if (value !== "nop" && chainOutcomeOf(state.chain, epoch, id) === "nop") {
     throw new Contradiction(`${instanceName(id)}: committed in epoch ${epoch}, whose close does not list it`);
   }
   const before = recordIn(known, epoch) ?? blankInstance(epoch, id);
-  const taken = takeValue(view, standing, before, value, limits);
+  const taken = takeValue(view, state, before, value, limits);
   return [...taken.writes, putInstance({ ...before, epoch, phase: "committed", value: taken.value, deps, path })];
 }
 
@@ -88,7 +88,7 @@ export function commitInstance(view: View, standing: Standing, input: CommitInpu
  */
 export function takeValue(
   view: View,
-  { progress }: Standing,
+  { progress }: VoterState,
   { id, value: before, initPayload }: InstanceRecord,
   value: Value,
   limits: Limits,

@@ -62,11 +62,8 @@ export const fixedLimits = Object.freeze({
   idempotencyHours: 24,
 } as const);
 
-/**
- * The limits that every server runs with. Replicas, stores and routes take them as a dependency, so that the simulator and tests can pass
- * other values. A module that imported these defaults would ignore such an override: test/tidy.test.ts lists the modules that may.
- */
-export const defaultLimits = Object.freeze({
+/** The size of requests and results, and load shedding. */
+const requestLimits = {
   requestBytesMax: 4 * 1024 * 1024,
   /**
    * All results of one proposal. A learner gets them in one message with what the proposal wrote. Every replica must apply the same limit,
@@ -75,24 +72,19 @@ export const defaultLimits = Object.freeze({
   resultsBytesMax: 3.5 * 1024 * 1024,
   /** All results of one instance. */
   sharedResultsBytesMax: 16 * 1024 * 1024,
-  /** Names that one page of a list scans, tombstones included. If all are tombstones, it continues for this many pages and this long. */
-  listNamesMax: 4_000,
-  listEmptyMax: 50,
-  listEmptyMs: 500,
-  /** The entries of a footprint's conflict index before old ones move to a page, and the entries of each column that stay then. */
-  indexEntriesMax: 256,
-  indexLatest: 16,
-  /** Pages dropped in one transaction. */
-  indexPagesDropped: 64,
-  /** The listed deps of an instance at its submit. The voters add to them, and their replies must fit into a message too. */
-  submitDepsMax: 10_000,
   /**
-   * One stored record or change. It must not exceed `codecBytesMax`. It also bounds the changes of one component together with their
-   * previous values: see proposals/execution/previous.ts.
+   * Load shedding. A server process refuses new commands while three things hold: it is busy for this share of its time, more than
+   * `inFlightMin` commands are in flight, and they will take longer than `overloadWaitMs`.
    */
-  encodedBytesMax: fixedLimits.codecBytesMax,
-  transactionAttempts: 64,
-  slotBlock: 256,
+  overloadFromShare: 0.7,
+  overloadWaitMs: 500,
+  inFlightMin: 256,
+  /** A replica that is more instances behind than this takes no proposals. Its clients would wait too long. */
+  lagMax: 10_000,
+} as const;
+
+/** The batching of writes and reads. */
+const batchingLimits = {
   /** The requests that share one instance, and the total size of their entries. */
   batchEntriesMax: 64,
   batchBytesMax: 256 * 1024,
@@ -102,19 +94,86 @@ export const defaultLimits = Object.freeze({
    */
   pauseFromShare: 0.3,
   /** Wait only if at least this many more requests are expected during the delay. */
-  pauseCompanyMin: 2,
+  batchDelayRequestsMin: 2,
   batchPauseMaxMs: 60,
   readPauseMaxMs: 30,
   /** How long a key counts as contended after an instance on it needed the slow path, and how many such keys are tracked. */
   contendedMs: 2_000,
   contendedKeysMax: 10_000,
+} as const;
+
+/** The path of an instance from its submit to its commit. */
+const consensusLimits = {
+  /** The entries of a footprint's conflict index before old ones move to a page, and the entries of each column that stay then. */
+  indexEntriesMax: 256,
+  indexLatest: 16,
+  /** Pages dropped in one transaction. */
+  indexPagesDropped: 64,
+  /** The listed deps of an instance at its submit. The voters add to them, and their replies must fit into a message too. */
+  submitDepsMax: 10_000,
+  slotBlock: 256,
+  /** How long a commit may wait for other requests to share its message, if no client is known to wait for the commit. */
+  commitWaitMs: 5,
+  /** A smaller payload is sent again with its commit. Its hash would save too little to risk a second round trip (decision 0030). */
+  shortCommitBytesMin: 1024,
+  /** 1: a voter commits what it accepts (PROPOSAL 24a and 51c). With 0, a simulated replica stands in for a build without these steps. */
+  voterCommits: 1,
+  commitAttempts: 6,
+} as const;
+
+/** The execution of committed instances. */
+const executionLimits = {
+  /** How often a process polls the store for outcomes that its clients wait for. Another process may have executed them. */
+  outcomePollMs: 50,
+  executeBatchMax: 512,
   /**
-   * Load shedding. A server process refuses new commands while three things hold: it is busy for this share of its time, more than
-   * `inFlightMin` commands are in flight, and they will take longer than `overloadWaitMs`.
+   * No further instance joins a transaction that has this many records, or `transactionBytesMax` of values, results and previous values.
+   * Redis does nothing else during a transaction.
    */
-  overloadFromShare: 0.7,
-  overloadWaitMs: 500,
-  inFlightMin: 256,
+  transactionRecordsMax: 16_384,
+  /** The same for the keys whose old values it loads. Each value may have 1 MiB, and all are in memory at once. */
+  transactionValuesMax: 512,
+  /** The same for all transactions of one process together. */
+  valuesHeldMax: 1_024,
+  transactionBytesMax: 16 * 1024 * 1024,
+  /** The instances whose execution one transaction tries. */
+  executeRootsMax: 128,
+  /** The slots of one column that are loaded together for the search for an execution order. */
+  planAheadMax: 128,
+  /** The instances that one search for an execution order may visit. */
+  visitMax: 100_000,
+  /** The open instances that are listed in one page. */
+  openScanMax: 20_000,
+  progressPageMax: 128,
+  progressEveryMs: 50,
+} as const;
+
+/** The recovery of undecided instances. */
+const recoveryLimits = {
+  /** The shortest time that an undecided instance is left to its owner. */
+  recoverAfterMs: 300,
+  /** The same while the owner is reachable. It still works on the instance, and a recovery would undo that work. */
+  ownerTimeoutMs: 2_000,
+  recoverBackoffMsMax: 8_000,
+  /** The recoveries that one process runs at once. `recoveriesOfLivingMax` bounds those whose owner is reachable. */
+  recoveriesMax: 64,
+  /** What the large values that one process recovers may weigh together, unless there is only one. Each value is sent several times. */
+  recoveriesBytesMax: 1024 * 1024,
+  recoveriesOfLivingMax: 8,
+  sweepEveryMs: 250,
+} as const;
+
+const readLimits = {
+  /** Names that one page of a list scans, tombstones included. If all are tombstones, it continues for this many pages and this long. */
+  listNamesMax: 4_000,
+  listEmptyMax: 50,
+  listEmptyMs: 500,
+  readRounds: 4,
+  optimisticReadMs: 1_000,
+  optimisticBytesMax: 32 * 1024 * 1024,
+} as const;
+
+const watchLimits = {
   /** The watchers of one server process. */
   watchersMax: 1_000,
   /** The part of `changesKept` that a process has in memory for all its watchers. As text it may be six times as large. */
@@ -126,16 +185,10 @@ export const defaultLimits = Object.freeze({
   watchSlowMs: 30_000,
   /** What all watchers of a process may leave unread together. Beyond it the slowest streams end. */
   watchUnreadBytesMax: 128 * 1024 * 1024,
-  /** How long a commit may wait for other requests to share its message, if no client is known to wait for the commit. */
-  commitWaitMs: 5,
-  /** A smaller payload is sent again with its commit. Its hash would save too little to risk a second round trip (decision 0030). */
-  shortCommitBytesMin: 1024,
-  /** 1: a voter commits what it accepts (PROPOSAL 24a and 51c). With 0, a simulated replica stands in for a build without these steps. */
-  voterCommits: 1,
-  pageEntriesMax: 500,
-  pageBytesMax: 4 * 1024 * 1024,
-  /** How often a process polls the store for outcomes that its clients wait for. Another process may have executed them. */
-  awaitedLookMs: 50,
+} as const;
+
+/** Timeouts and retries between peers, and failure detection. */
+const peerLimits = {
   /** The maximum retry backoff for a peer that did not reply, and for one that is frozen or does not vote yet. */
   retryBackoffMsMax: 1_000,
   notYetMsMax: 200,
@@ -143,11 +196,40 @@ export const defaultLimits = Object.freeze({
   suspectMs: 1_500,
   /** A replica that has not reached a quorum for this long proposes nothing new. */
   quorumLostMs: 3_000,
-  /** The shortest time that an undecided instance is left to its owner. */
-  recoverAfterMs: 300,
-  /** The same while the owner is reachable. It still works on the instance, and a recovery would undo that work. */
-  ownerTimeoutMs: 2_000,
-  recoverBackoffMsMax: 8_000,
+  peerTimeoutMs: 2_000,
+  /** The extra timeout for a message of 4 MiB, enough for a link of 2 to 3 Mbit/s. */
+  largePeerTimeoutMs: 16_000,
+  syncEveryMs: 500,
+  /** How often the counters of the peers are stored. */
+  savePeersEveryMs: 5_000,
+} as const;
+
+/** Fetching missed instances and snapshots. */
+const catchUpLimits = {
+  pageEntriesMax: 500,
+  pageBytesMax: 4 * 1024 * 1024,
+  downloadTimeoutMs: 10_000,
+  /**
+   * The target size of a page of missing instances. The pages of all peers share one link, and each should arrive within a second or two.
+   */
+  fetchBytesMax: 2 * 1024 * 1024,
+  /** The minimum timeout of a page. The pages of all peers may be full and share a link of 40 Mbit/s. */
+  pageTimeoutMs: 5_000,
+  /** After a peer has not responded for this long, its outstanding page is requested from other peers. */
+  pageHedgeMs: 500,
+  /** The number of empty pages after which a catch-up stops fetching from a peer. */
+  emptyPagesMax: 4,
+  snapshotPageEntries: 4_000,
+  snapshotChangesEntries: 2_000,
+  /** The pages of records that a learner receives before it applies the changes since. */
+  snapshotPagesTogether: 8,
+  catchUpEveryMs: 500,
+  /** The instances that are read or requested at once. Each may have megabytes. */
+  catchUpBatch: 32,
+} as const;
+
+/** Forming a cluster, and ending an epoch. */
+const membershipLimits = {
   /** The shortest turn in which one voter alone recovers the instances that the end of an epoch leaves undecided. */
   drainTurnMs: 100,
   /** A replica with more open instances does not freeze, because its report of them must fit into a message. */
@@ -170,69 +252,44 @@ export const defaultLimits = Object.freeze({
   leftBehindMs: 20_000,
   /** How often a process repeats its request for a resync to the replica's workflow. */
   resyncEveryMs: 30_000,
-  /** The recoveries that one process runs at once. `recoveriesOfLivingMax` bounds those whose owner is reachable. */
-  recoveriesMax: 64,
-  /** What the large values that one process recovers may weigh together, unless there is only one. Each value is sent several times. */
-  recoveriesBytesMax: 1024 * 1024,
-  recoveriesOfLivingMax: 8,
-  executeBatchMax: 512,
+  frozenCheckMs: 250,
+  /** A voter that stays frozen for this long without seeing progress finishes the change of voters itself. */
+  frozenTakeoverMs: 5_000,
+  /** How long `epoxy init` waits for the heartbeats of an existing cluster: two that time out, and their intervals. */
+  initListenMs: 5_000,
+} as const;
+
+/** Transactions on any store. */
+const storeLimits = {
   /**
-   * No further instance joins a transaction that has this many records, or `transactionBytesMax` of values, results and previous values.
-   * Redis does nothing else during a transaction.
+   * One stored record or change. It must not exceed `codecBytesMax`. It also bounds the changes of one component together with their
+   * previous values: see proposals/execution/previous.ts.
    */
-  transactionRecordsMax: 16_384,
-  /** The same for the keys whose old values it loads. Each value may have 1 MiB, and all are in memory at once. */
-  transactionValuesMax: 512,
-  /** The same for all transactions of one process together. */
-  valuesHeldMax: 1_024,
-  transactionBytesMax: 16 * 1024 * 1024,
+  encodedBytesMax: fixedLimits.codecBytesMax,
+  transactionAttempts: 64,
+  /** The slowest rate at which the database is expected to receive, apply and sync a transaction: 10 MB/s. It extends the command timeout. */
+  storeBytesPerMsMin: 10_000,
+  /** A write that no client waits for is made durable together with one that a client waits for, or after this time. */
+  mayWaitMs: 20,
+} as const;
+
+const redisLimits = {
   /**
    * A component is never split, so the size of a transaction has no bound. It is sent to Redis in arguments of this size, because Redis
    * closes the connection at an argument above its `proto-max-bulk-len` or `client-query-buffer-limit`.
    */
   redisArgumentBytesMax: 16 * 1024 * 1024,
-  /** The slowest rate at which the database is expected to receive, apply and sync a transaction: 10 MB/s. It extends the command timeout. */
-  storeBytesPerMsMin: 10_000,
-  /** The instances whose execution one transaction tries. */
-  executeRootsMax: 128,
-  /** The slots of one column that are loaded together for the search for an execution order. */
-  planAheadMax: 128,
-  /** The instances that one search for an execution order may visit. */
-  visitMax: 100_000,
-  /** The open instances that are listed in one page. */
-  openScanMax: 20_000,
-  progressPageMax: 128,
-  downloadTimeoutMs: 10_000,
-  /**
-   * The target size of a page of missing instances. The pages of all peers share one link, and each should arrive within a second or two.
-   */
-  fetchBytesMax: 2 * 1024 * 1024,
-  /** The minimum timeout of a page. The pages of all peers may be full and share a link of 40 Mbit/s. */
-  pageTimeoutMs: 5_000,
-  /** After a peer has not responded for this long, its outstanding page is requested from other peers. */
-  pageHedgeMs: 500,
-  /** The number of empty pages after which a catch-up stops fetching from a peer. */
-  emptyPagesMax: 4,
-  snapshotPageEntries: 4_000,
-  snapshotChangesEntries: 2_000,
-  /** The pages of records that a learner receives before it applies the changes since. */
-  snapshotPagesTogether: 8,
-  commitAttempts: 6,
-  readRounds: 4,
-  catchUpEveryMs: 500,
-  /** A replica that is more instances behind than this takes no proposals. Its clients would wait too long. */
-  lagMax: 10_000,
-  /** The instances that are read or requested at once. Each may have megabytes. */
-  catchUpBatch: 32,
-  frozenCheckMs: 250,
-  bucketsEveryMs: 60_000,
-  pruneEveryMs: 500,
   /** Compaction of the name index: the names per step, the interval, and the consecutive steps on an idle server. */
   namesMovedAtOnce: 250,
   moveNamesEveryMs: 250,
   moveNamesTimes: 16,
   /** Names wait until they are this share of the compacted ones, so that each leaf gets several at once (decision 24). */
   namesWaitingShare: 1 / 16,
+} as const;
+
+/** Pruning the log, expiring idempotency keys, and purging tombstones. */
+const retentionLimits = {
+  pruneEveryMs: 500,
   /** How long a decided instance can be read after every member has executed it. No client waits longer for an instance. */
   keepDecidedMs: 60_000,
   /** The instances dropped in one transaction, and the number of such transactions in one step for one column. */
@@ -245,6 +302,7 @@ export const defaultLimits = Object.freeze({
   /** An hour of idempotency keys is closed this long after its end, and at the latest `hourPaceMs` after the hour before it was closed. */
   hourRestMs: 60 * 60_000,
   hourPaceMs: 65 * 60_000,
+  bucketsEveryMs: 60_000,
   /**
    * The length of a purge day, in hours of idempotency keys (spec/TOMBSTONES.md). The first version of every new key rises with the floor,
    * so the floor rises by at most `floorRiseMax` a day.
@@ -254,8 +312,11 @@ export const defaultLimits = Object.freeze({
   purgeEveryMs: 60_000,
   /** Tombstone scans sleep this many times as long as each page took. Each process recounts after `countEveryMs` at the latest. */
   purgeSleepFactor: 20,
-  countRests: 100,
+  countSleepFactor: 100,
   countEveryMs: 6 * 60 * 60_000,
+} as const;
+
+const leaseLimits = {
   /** The leases of a cluster, and the keys of one lease, as the server that takes a request sees them. */
   leasesMax: 100_000,
   leaseKeysMax: 10_000,
@@ -278,27 +339,37 @@ export const defaultLimits = Object.freeze({
   /** The pages that the first lease scan after a start reads at once, and the interval between scans. */
   leasePagesFirst: 64,
   leaseRescanMs: 30_000,
-  optimisticReadMs: 1_000,
-  optimisticBytesMax: 32 * 1024 * 1024,
-  syncEveryMs: 500,
-  /** How long `epoxy init` waits for the heartbeats of an existing cluster: two that time out, and their intervals. */
-  initListenMs: 5_000,
+} as const;
+
+/** The processes of one replica. */
+const processLimits = {
   /** How often a process writes its heartbeat, and after how long without one it counts as dead. */
   processHeartbeatMs: 5_000,
   processGoneMs: 15_000,
-  /** How often the counters of the peers are stored. */
-  savePeersEveryMs: 5_000,
-  sweepEveryMs: 250,
-  progressEveryMs: 50,
   /** The background loops wake at multiples of this time. */
   loopTickMs: 50,
-  /** A write that no client waits for is made durable together with one that a client waits for, or after this time. */
-  mayWaitMs: 20,
-  peerTimeoutMs: 2_000,
-  /** The extra timeout for a message of 4 MiB, enough for a link of 2 to 3 Mbit/s. */
-  largePeerTimeoutMs: 16_000,
-  /** A voter that stays frozen for this long without seeing progress finishes the change of voters itself. */
-  frozenTakeoverMs: 5_000,
-} as const);
+} as const;
+
+/**
+ * The limits that every server runs with. Replicas, stores and routes take them as a dependency, so that the simulator and tests can pass
+ * other values. A module that imported these defaults would ignore such an override: test/tidy.test.ts lists the modules that may.
+ */
+export const defaultLimits = Object.freeze({
+  ...requestLimits,
+  ...batchingLimits,
+  ...consensusLimits,
+  ...executionLimits,
+  ...recoveryLimits,
+  ...readLimits,
+  ...watchLimits,
+  ...peerLimits,
+  ...catchUpLimits,
+  ...membershipLimits,
+  ...storeLimits,
+  ...redisLimits,
+  ...retentionLimits,
+  ...leaseLimits,
+  ...processLimits,
+});
 
 export type Limits = { readonly [Name in keyof typeof defaultLimits]: number };

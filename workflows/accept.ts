@@ -37,7 +37,7 @@ export type Outcome = { readonly desired: Desired; readonly id: number; readonly
  */
 export function accept(desired: Desired, view: ClusterView, settledGeneration: number, name: ChangeName, argument: unknown): Outcome {
   const outcome = changed(desired, view, settledGeneration, name, record(argument, name));
-  const isNew = (entry: Wanted) => entry.id === null && !desired.wanted.some(({ ticket }) => ticket === entry.ticket);
+  const isNew = (entry: Wanted) => entry.id === null && !desired.wanted.some((each) => each.ticket === entry.ticket);
   if (outcome.desired.wanted.some(isNew)) checkCapacity(outcome.desired, view);
   return outcome;
 }
@@ -64,9 +64,9 @@ function changed(desired: Desired, view: ClusterView, settledGeneration: number,
 function add(desired: Desired, given: JoiningReplica): Outcome {
   // A joining replica that was not reached yet has no id. Sending the same name again is the only way to correct its URL.
   const waiting = desired.wanted.find((w) => w.name === given.name && w.id === null);
-  const ticket = waiting?.ticket ?? `n${desired.nextTicket}`;
-  const entry: Wanted = { ticket, id: null, ...memberFields(given) };
-  const wanted = waiting === undefined ? [...desired.wanted, entry] : desired.wanted.map((w) => (w.ticket === ticket ? entry : w));
+  const desiredId = waiting?.ticket ?? `n${desired.nextTicket}`;
+  const entry: Wanted = { ticket: desiredId, id: null, ...memberFields(given) };
+  const wanted = waiting === undefined ? [...desired.wanted, entry] : desired.wanted.map((w) => (w.ticket === desiredId ? entry : w));
   return withNextGeneration(desired, { wanted, nextTicket: desired.nextTicket + 1 }, 0, `add ${given.name} (${given.peerUrl})`);
 }
 
@@ -87,10 +87,10 @@ function replace(desired: Desired, view: ClusterView, id: number, by: JoiningRep
   const isMember = view.members.members.some((m) => m.id === id);
   const target = desired.wanted.find((w) => w.id === id);
   if (target === undefined) throw new Refusal("notFound", `replica ${id} ${isMember ? "is leaving already" : "is not a member"}`);
-  const ticket = `n${desired.nextTicket}`;
-  const entry: Wanted = { ticket, id: null, ...memberFields(by), voter: by.voter ?? target.voter };
+  const desiredId = `n${desired.nextTicket}`;
+  const entry: Wanted = { ticket: desiredId, id: null, ...memberFields(by), voter: by.voter ?? target.voter };
   const wanted = [...desired.wanted.filter((w) => w.ticket !== target.ticket), entry];
-  const after = [...withSubstitutes(desired, view, wanted, [ticket]).filter((a) => a.id !== id), { id, tickets: [ticket] }];
+  const after = [...withSubstitutes(desired, view, wanted, [desiredId]).filter((a) => a.id !== id), { id, tickets: [desiredId] }];
   // The response has no id: the replacement has none yet, and the client would mistake the old replica's id for it.
   return withNextGeneration(
     desired,
@@ -105,9 +105,9 @@ function replace(desired: Desired, view: ClusterView, id: number, by: JoiningRep
  */
 function withSubstitutes(desired: Desired, view: ClusterView, wanted: readonly Wanted[], instead: readonly string[]): Desired["after"] {
   const abandoned = desired.wanted
-    .filter((w) => isYetToCome(view, w) && !wanted.some(({ ticket }) => ticket === w.ticket))
-    .map(({ ticket }) => ticket);
-  const passOn = (ticket: string) => (abandoned.includes(ticket) ? instead : [ticket]);
+    .filter((w) => isYetToCome(view, w) && !wanted.some((each) => each.ticket === w.ticket))
+    .map((each) => each.ticket);
+  const passOn = (desiredId: string) => (abandoned.includes(desiredId) ? instead : [desiredId]);
   return desired.after.map(({ id, tickets }) => ({ id, tickets: [...new Set(tickets.flatMap(passOn))] }));
 }
 
@@ -134,10 +134,10 @@ function setAll(desired: Desired, view: ClusterView, fields: Fields): Outcome {
     return { ticket: `n${nextTicket++}`, id: null, ...memberFields(given) };
   });
   if (JSON.stringify(sorted(wanted)) === JSON.stringify(sorted(desired.wanted))) return { desired, id: 0, text: "" };
-  const newTickets = wanted.filter((w) => w.voter && isYetToCome(view, w)).map((w) => w.ticket);
+  const newIds = wanted.filter((w) => w.voter && isYetToCome(view, w)).map((w) => w.ticket);
   const gone = desired.wanted.flatMap((w) => (w.id !== null && !wanted.some((other) => other.ticket === w.ticket) ? [w.id] : []));
-  const kept = withSubstitutes(desired, view, wanted, newTickets).filter((a) => !wanted.some((w) => w.id === a.id));
-  const after = newTickets.length === 0 ? kept : [...kept, ...gone.map((id) => ({ id, tickets: newTickets }))];
+  const kept = withSubstitutes(desired, view, wanted, newIds).filter((a) => !wanted.some((w) => w.id === a.id));
+  const after = newIds.length === 0 ? kept : [...kept, ...gone.map((id) => ({ id, tickets: newIds }))];
   return withNextGeneration(desired, { wanted, after, nextTicket }, 0, `set replicas to ${wanted.map((w) => w.name).join(", ")}`);
 }
 
@@ -177,10 +177,10 @@ function cancel(desired: Desired, view: ClusterView, settledGeneration: number, 
   if (settledGeneration >= desired.generation)
     throw new Refusal("badRequest", `there is nothing to cancel: generation ${desired.generation} is done`);
   const wanted = view.members.members.flatMap((m): Wanted[] => {
-    const ticket = desired.wanted.find((w) => w.id === m.id)?.ticket ?? `r${m.id}`;
+    const desiredId = desired.wanted.find((w) => w.id === m.id)?.ticket ?? `r${m.id}`;
     const voter = view.voters.includes(m.id);
     const learner = (!m.voter || !m.leaving) && desired.settledIds.includes(m.id);
-    return voter || learner ? [{ ticket, id: m.id, name: m.name, peerUrl: m.peerUrl, apiUrl: m.apiUrl, voter }] : [];
+    return voter || learner ? [{ ticket: desiredId, id: m.id, name: m.name, peerUrl: m.peerUrl, apiUrl: m.apiUrl, voter }] : [];
   });
   return withNextGeneration(desired, { wanted, after: [] }, 0, `cancel generation ${desired.generation}`);
 }

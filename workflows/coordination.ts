@@ -12,12 +12,12 @@ import {
   TIMING,
   type Timing,
 } from "./messages.ts";
-import { adopt, leavingTicket, type NextStep, nextStep, type Plannable, phaseOf, wantedButRemoved } from "./plan.ts";
+import { adopt, leavingId, type NextStep, nextStep, type Plannable, phaseOf, wantedButRemoved } from "./plan.ts";
 import { type CoordinatorState, HISTORY_ENTRIES_MAX, initialState, upgrade } from "./state.ts";
 
-/** The work for one ticket: one datacenter that joins, changes or leaves. */
+/** The work for one datacenter that joins, changes or leaves. */
 export type Fiber = {
-  readonly ticket: string;
+  readonly desiredId: string;
   /** What was wanted when the fiber started. When that changes, a new fiber replaces this one. */
   readonly basis: string;
   readonly scope: CancellationScope;
@@ -224,7 +224,7 @@ export function updatePhase(c: Coordination): void {
     c.state.view === null
       ? "checking"
       : phaseOf(
-          running.map((f) => nextStep(plannable(c), f.ticket)),
+          running.map((f) => nextStep(plannable(c), f.desiredId)),
           c.changingVoters,
         );
   // A change that is retried goes back and forth between phases. It is still the same change, so its time does not start again.
@@ -233,14 +233,14 @@ export function updatePhase(c: Coordination): void {
 }
 
 function progressOf(c: Coordination, fiber: Fiber): ReplicaProgress {
-  const entry = c.state.desired.wanted.find((w) => w.ticket === fiber.ticket);
-  const member = c.state.view?.members.members.find((m) => leavingTicket(m.id) === fiber.ticket);
+  const entry = c.state.desired.wanted.find((w) => w.ticket === fiber.desiredId);
+  const member = c.state.view?.members.members.find((m) => leavingId(m.id) === fiber.desiredId);
   const id = entry?.id ?? member?.id ?? null;
   const lag = id === null || fiber.step?.kind !== "learn" ? undefined : c.lags.get(id);
   const { stage, since, error } = fiber;
   return {
     id,
-    name: entry?.name ?? member?.name ?? fiber.ticket,
+    name: entry?.name ?? member?.name ?? fiber.desiredId,
     stage,
     since,
     lag: lag?.lag ?? null,

@@ -111,17 +111,17 @@ async function close(c: Coordination, voterLoop: Promise<void>): Promise<void> {
 }
 
 /**
- * Starts a fiber for each ticket with work left, and cancels the others. A ticket identifies one datacenter that joins, changes or leaves.
+ * Starts a fiber for each datacenter that has yet to join, change or leave, and cancels the others.
  */
 function reconcile(c: Coordination): void {
   const needed = unfinished(plannable(c));
-  for (const [ticket, fiber] of [...c.fibers]) {
-    if (!fiber.done && needed.includes(ticket) && fiber.basis === basisOf(c, ticket)) continue;
+  for (const [desiredId, fiber] of [...c.fibers]) {
+    if (!fiber.done && needed.includes(desiredId) && fiber.basis === basisOf(c, desiredId)) continue;
     fiber.scope.cancel();
-    // The next fiber of this ticket starts only when this one has ended, so that no step runs twice at once.
-    if (fiber.done) c.fibers.delete(ticket);
+    // The next fiber of this datacenter starts only when this one has ended, so that no step runs twice at once.
+    if (fiber.done) c.fibers.delete(desiredId);
   }
-  for (const ticket of needed) if (!c.fibers.has(ticket)) startFiber(c, ticket);
+  for (const desiredId of needed) if (!c.fibers.has(desiredId)) startFiber(c, desiredId);
   const { desired, settledGeneration } = c.state;
   if (needed.length > 0 || c.fibers.size > 0 || c.changingVoters || settledGeneration >= desired.generation) return;
   c.state = {
@@ -132,19 +132,19 @@ function reconcile(c: Coordination): void {
   addHistory(c, `generation ${desired.generation} is settled`);
 }
 
-function startFiber(c: Coordination, ticket: string): void {
+function startFiber(c: Coordination, desiredId: string): void {
   const scope = new CancellationScope();
   const fiber: Fiber = {
-    ticket,
-    basis: basisOf(c, ticket),
+    desiredId,
+    basis: basisOf(c, desiredId),
     scope,
     done: false,
-    step: nextStep(plannable(c), ticket),
+    step: nextStep(plannable(c), desiredId),
     stage: "starting",
     since: Date.now(),
     error: null,
   };
-  c.fibers.set(ticket, fiber);
+  c.fibers.set(desiredId, fiber);
   // Not awaited: the end of the fiber wakes the main loop. Any error except a cancellation fails the workflow task, as it should.
   void scope
     .run(() => runFiber(c, fiber))
@@ -157,10 +157,10 @@ function startFiber(c: Coordination, ticket: string): void {
     });
 }
 
-/** The goal of a ticket's fiber, as text to compare. It omits the id, which a joining replica gets while its fiber runs. */
-function basisOf(c: Coordination, ticket: string): string {
-  const entry = c.state.desired.wanted.find((w) => w.ticket === ticket);
-  return entry === undefined ? ticket : JSON.stringify([entry.name, entry.peerUrl, entry.apiUrl, entry.voter]);
+/** The goal of a fiber, as text to compare. It omits the replica id, which a joining replica gets while its fiber runs. */
+function basisOf(c: Coordination, desiredId: string): string {
+  const entry = c.state.desired.wanted.find((w) => w.ticket === desiredId);
+  return entry === undefined ? desiredId : JSON.stringify([entry.name, entry.peerUrl, entry.apiUrl, entry.voter]);
 }
 
 function handleChanges(c: Coordination): void {
@@ -249,7 +249,7 @@ async function change(c: Coordination, name: messages.ChangeName, argument: unkn
   if (changed) addHistory(c, text);
   // A member may have started to leave before this run knew that it must wait for its replacement. Its fiber is stopped.
   if (changed && name === "goOnWith")
-    for (const { ticket, scope } of c.fibers.values()) if (!desired.wanted.some((w) => w.ticket === ticket)) scope.cancel();
+    for (const { desiredId, scope } of c.fibers.values()) if (!desired.wanted.some((w) => w.ticket === desiredId)) scope.cancel();
   const response = { generation: desired.generation, id };
   const updateId = currentUpdateInfo()?.id;
   if (updateId !== undefined)

@@ -22,23 +22,23 @@ export type NextStep =
 
 export type Plannable = Pick<CoordinatorState, "desired" | "learned"> & { readonly view: ClusterView };
 
-/** The ticket of a member that is not wanted any more. */
-export function leavingTicket(id: number): string {
+/** Takes the place of the `desiredId` for a member that is not wanted any more. */
+export function leavingId(id: number): string {
   return `x${id}`;
 }
 
-/** The tickets with something left to do, in a fixed order: wanted datacenters first. */
+/** The `desiredId` of each datacenter with something left to do, in a fixed order: wanted datacenters first. */
 export function unfinished(state: Plannable): readonly string[] {
   const wanted = state.desired.wanted.map((w) => w.ticket);
-  const unwanted = state.view.members.members.filter((m) => !isWanted(state.desired, m.id)).map((m) => leavingTicket(m.id));
-  return [...wanted, ...unwanted].filter((ticket) => nextStep(state, ticket) !== null);
+  const unwanted = state.view.members.members.filter((m) => !isWanted(state.desired, m.id)).map((m) => leavingId(m.id));
+  return [...wanted, ...unwanted].filter((desiredId) => nextStep(state, desiredId) !== null);
 }
 
-/** The next step for one ticket. null: its datacenter is as desired, or the ticket no longer exists. */
-export function nextStep(state: Plannable, ticket: string): NextStep | null {
-  const entry = state.desired.wanted.find((w) => w.ticket === ticket);
+/** The next step for one datacenter. null: it is as desired, or the id no longer exists. */
+export function nextStep(state: Plannable, desiredId: string): NextStep | null {
+  const entry = state.desired.wanted.find((w) => w.ticket === desiredId);
   if (entry !== undefined) return stepOfWanted(state, entry);
-  const member = state.view.members.members.find((m) => leavingTicket(m.id) === ticket);
+  const member = state.view.members.members.find((m) => leavingId(m.id) === desiredId);
   return member === undefined || isWanted(state.desired, member.id) ? null : stepOfUnwanted(state, member);
 }
 
@@ -91,10 +91,10 @@ export function stayingMembers(state: Plannable): readonly Omit<Wanted, "ticket"
 /** Names of the replacements that must have joined before replica `id` leaves. A learner can leave at once. */
 function awaited(state: Plannable, id: number): readonly string[] {
   if (!state.view.voters.includes(id)) return [];
-  const tickets = state.desired.after.find((a) => a.id === id)?.tickets ?? [];
+  const awaited = state.desired.after.find((a) => a.id === id)?.tickets ?? [];
   // If the cluster has the maximum number of voters, a replacement is promoted in the same epoch in which the old replica is demoted.
   const full = state.view.voters.length >= fixedLimits.votersMax;
-  return state.desired.wanted.filter((w) => tickets.includes(w.ticket) && !arrived(state, w, full)).map((w) => w.name);
+  return state.desired.wanted.filter((w) => awaited.includes(w.ticket) && !arrived(state, w, full)).map((w) => w.name);
 }
 
 function arrived(state: Plannable, entry: Wanted, full: boolean): boolean {
@@ -177,17 +177,17 @@ export function withWaiting(desired: Desired, waiting: Waiting): Desired {
   if (heard === desired.heard) return desired;
   const wanted = [...desired.wanted];
   let { nextTicket } = desired;
-  const tickets = new Map<string, string>();
+  const newIds = new Map<string, string>();
   for (const entry of waiting.wanted) {
     const taken = wanted.find((w) => clash(w, entry) && !waiting.after.some(({ id }) => id === w.id));
     // The replica was admitted in the meantime, or its name or address belongs to another datacenter now.
-    if (taken?.name === entry.name) tickets.set(entry.ticket, taken.ticket);
+    if (taken?.name === entry.name) newIds.set(entry.ticket, taken.ticket);
     if (taken !== undefined || entry.id !== null) continue;
-    tickets.set(entry.ticket, `n${nextTicket}`);
+    newIds.set(entry.ticket, `n${nextTicket}`);
     wanted.push({ ...entry, ticket: `n${nextTicket++}` });
   }
   const after = waiting.after.flatMap(({ id, tickets: awaited }) => {
-    const known = awaited.flatMap((ticket) => tickets.get(ticket) ?? []);
+    const known = awaited.flatMap((desiredId) => newIds.get(desiredId) ?? []);
     return known.length === 0 ? [] : [{ id, tickets: known }];
   });
   const isReplaced = ({ id }: { readonly id: number | null }) => after.some((a) => a.id === id);
@@ -210,8 +210,8 @@ export function wantedButRemoved({ wanted }: Desired, { members }: ClusterView):
 }
 
 /** The desired set with the id that a joining replica was given. */
-export function withId(desired: Desired, ticket: string, id: number): Desired {
-  return { ...desired, wanted: desired.wanted.map((w) => (w.ticket === ticket ? { ...w, id } : w)) };
+export function withId(desired: Desired, desiredId: string, id: number): Desired {
+  return { ...desired, wanted: desired.wanted.map((w) => (w.ticket === desiredId ? { ...w, id } : w)) };
 }
 
 /** The phase that people see: that of the datacenter that has got furthest. */

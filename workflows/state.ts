@@ -1,8 +1,9 @@
 /** The state that a coordinator carries from one run to the next: plain JSON with a schema number. */
 import type { ClusterView } from "../activities/view.ts";
 
-/** One datacenter that is wanted as a member. `ticket` names it even before it has an id, and never changes. */
+/** One datacenter that is wanted as a member. */
 export type Wanted = {
+  /** The stored name of `desiredId`, the id of this desired member. It exists before the replica id does, and never changes. */
   readonly ticket: string;
   readonly id: number | null;
   readonly name: string;
@@ -15,7 +16,7 @@ export type Wanted = {
 export type Desired = {
   readonly generation: number;
   readonly wanted: readonly Wanted[];
-  /** Replacements: replica `id` leaves only after the datacenters with these tickets have arrived. */
+  /** Replacements: replica `id` leaves only after these desired members have arrived. */
   readonly after: readonly { readonly id: number; readonly tickets: readonly string[] }[];
   readonly nextTicket: number;
   /** The ids that were wanted when the cluster was last settled. A cancel goes back to them. */

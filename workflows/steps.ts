@@ -25,7 +25,7 @@ import type { Wanted } from "./state.ts";
 /** Plans the next step from the present state, carries it out, and plans again, until nothing is left to do. */
 export async function runFiber(c: Coordination, fiber: Fiber): Promise<void> {
   for (;;) {
-    const step = nextStep(plannable(c), fiber.ticket);
+    const step = nextStep(plannable(c), fiber.desiredId);
     fiber.step = step;
     if (step === null) return;
     try {
@@ -45,8 +45,8 @@ async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promis
   setStage(c, fiber, "failed");
   setError(c, fiber, refusal.message);
   // The step is retried every minute. Recording every refusal would soon fill the history.
-  const last = c.state.history.findLast(({ text }) => text.startsWith(`${fiber.ticket}: `));
-  const text = `${fiber.ticket}: ${refusal.message}`;
+  const last = c.state.history.findLast(({ text }) => text.startsWith(`${fiber.desiredId}: `));
+  const text = `${fiber.desiredId}: ${refusal.message}`;
   if (last?.text !== text) addHistory(c, text);
   const { generation } = c.state.desired;
   await condition(() => c.state.desired.generation !== generation, c.timing.failedHoldMs, {
@@ -90,7 +90,7 @@ function wait(c: Coordination, fiber: Fiber, step: NextStep, reason: string): Pr
 }
 
 function isOver(c: Coordination, fiber: Fiber, step: NextStep): boolean {
-  return JSON.stringify(nextStep(plannable(c), fiber.ticket)) !== JSON.stringify(step);
+  return JSON.stringify(nextStep(plannable(c), fiber.desiredId)) !== JSON.stringify(step);
 }
 
 function isReachable(c: Coordination, id: number): boolean {
@@ -109,15 +109,15 @@ async function waitForSuccessor(c: Coordination, fiber: Fiber, step: NextStep, t
 }
 
 function wantedOf(c: Coordination, fiber: Fiber): Wanted {
-  const entry = c.state.desired.wanted.find((w) => w.ticket === fiber.ticket);
-  if (entry === undefined) throw new Error(`${fiber.ticket} is not in the desired set`);
+  const entry = c.state.desired.wanted.find((w) => w.ticket === fiber.desiredId);
+  if (entry === undefined) throw new Error(`${fiber.desiredId} is not in the desired set`);
   return entry;
 }
 
 async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void> {
   setStage(c, fiber, "health check");
   const onError = (message: string) => setError(c, fiber, message);
-  const { ticket, id, name, peerUrl, apiUrl, voter } = entry;
+  const { ticket: desiredId, id, name, peerUrl, apiUrl, voter } = entry;
   const { incarnation } = await retryUntilDone({
     timing: c.timing,
     options: OPTIONS.query,
@@ -143,7 +143,7 @@ async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void
     takeView(c, admitted.view);
     // If the fiber was cancelled in the meantime, the new member is not wanted, and another fiber removes it.
     if (CancellationScope.current().consideredCancelled) return;
-    c.state = { ...c.state, desired: withId(c.state.desired, ticket, admitted.id) };
+    c.state = { ...c.state, desired: withId(c.state.desired, desiredId, admitted.id) };
     addHistory(c, `${name} is replica ${admitted.id}`);
   });
 }
@@ -175,7 +175,7 @@ async function change(
 
 /** Starts the learner's snapshot transfer and waits for its report. Repeats the request with backoff, in case a message was lost. */
 async function learn(c: Coordination, fiber: Fiber, id: number, entry: Wanted): Promise<void> {
-  const isDone = () => nextStep(plannable(c), fiber.ticket)?.kind !== "learn";
+  const isDone = () => nextStep(plannable(c), fiber.desiredId)?.kind !== "learn";
   for (let pollMs = c.timing.pollFirstMs; ; pollMs = Math.min(c.timing.pollMaxMs, pollMs * 2)) {
     const member = plannable(c).view.members.members.find((m) => m.id === id);
     if (member === undefined) return;
@@ -207,12 +207,12 @@ async function requestLearning(c: Coordination, fiber: Fiber, member: Member, ur
 async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequest["kind"], id: number): Promise<void> {
   setStage(c, fiber, kind === "join" ? "ready to vote" : "stepping down");
   const request: VoterRequest = { kind, id, refusal: null };
-  c.voterRequests.set(fiber.ticket, request);
+  c.voterRequests.set(fiber.desiredId, request);
   try {
     const votes = () => plannable(c).view.voters.includes(id);
     await condition(() => request.refusal !== null || votes() === (kind === "join"));
   } finally {
-    if (c.voterRequests.get(fiber.ticket) === request) c.voterRequests.delete(fiber.ticket);
+    if (c.voterRequests.get(fiber.desiredId) === request) c.voterRequests.delete(fiber.desiredId);
     c.wake += 1;
   }
   if (request.refusal !== null) throw new StepRefused(request.refusal.code, request.refusal.message);
@@ -232,7 +232,7 @@ async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void
     // A datacenter without its Temporal cannot coordinate. It counts as unreachable until the cluster is read again.
     const state = plannable(c);
     const view = { ...state.view, peers: state.view.peers.map((peer) => (peer.id === to ? { ...peer, reachable: false } : peer)) };
-    const next = nextStep({ ...state, view }, fiber.ticket);
+    const next = nextStep({ ...state, view }, fiber.desiredId);
     const isNextReachable = next?.kind === "handOver" && view.peers.some((peer) => peer.id === next.to && peer.reachable);
     if (!isNextReachable) throw error;
     c.state = { ...c.state, view };

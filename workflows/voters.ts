@@ -46,13 +46,16 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
 }
 
 function openRequests(c: Coordination): string {
-  return JSON.stringify([...c.voterRequests].filter(([, request]) => request.refusal === null).map(([ticket, { kind }]) => [ticket, kind]));
+  return JSON.stringify(
+    [...c.voterRequests].filter(([, request]) => request.refusal === null).map(([desiredId, { kind }]) => [desiredId, kind]),
+  );
 }
 
 /** Whether a fiber without an error will soon request a change too. Both changes then fit into one epoch. */
 function moreRequestsAreNear(c: Coordination): boolean {
   return [...c.fibers.values()].some(
-    (f) => !f.done && f.error === null && !c.voterRequests.has(f.ticket) && f.step !== null && STEPS_BEFORE_REQUEST.includes(f.step.kind),
+    (f) =>
+      !f.done && f.error === null && !c.voterRequests.has(f.desiredId) && f.step !== null && STEPS_BEFORE_REQUEST.includes(f.step.kind),
   );
 }
 
@@ -61,10 +64,10 @@ async function changeTo(
   voters: readonly number[],
   requests: readonly (readonly [string, VoterRequest])[],
 ): Promise<"tried" | "away"> {
-  const withdrawn = () => c.closing || requests.some(([ticket, request]) => c.voterRequests.get(ticket) !== request);
+  const withdrawn = () => c.closing || requests.some(([desiredId, request]) => c.voterRequests.get(desiredId) !== request);
   const onError = (message: string) => {
-    for (const [ticket] of requests) {
-      const fiber = c.fibers.get(ticket);
+    for (const [desiredId] of requests) {
+      const fiber = c.fibers.get(desiredId);
       if (fiber !== undefined) setError(c, fiber, message);
     }
   };

@@ -56,7 +56,7 @@ export function busyMs(clock: Clock, maxMs: number, limits: Limits): number {
 /** `busyMs`, or 0 if too few requests are expected in that time. Waiting would then add latency without filling the batch. */
 export function delayMs(clock: Clock, load: RequestLoad, maxMs: number, limits: Limits): number {
   const ms = busyMs(clock, maxMs, limits);
-  return Math.min(load.inFlight, load.perMs * ms) < limits.pauseCompanyMin ? 0 : ms;
+  return Math.min(load.inFlight, load.perMs * ms) < limits.batchDelayRequestsMin ? 0 : ms;
 }
 
 /** Called whenever a request joins the queue for the next batch. */

@@ -66,7 +66,7 @@ export function applyWrites(tx: Transaction, writes: readonly Write[]): void {
 }
 
 /** Applies the writes of a protocol step, and returns its reply. */
-export function take<Reply>(tx: Transaction, { reply, writes }: Step<Reply>): Reply {
+export function applyStep<Reply>(tx: Transaction, { reply, writes }: Step<Reply>): Reply {
   applyWrites(tx, writes);
   return reply;
 }

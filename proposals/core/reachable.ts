@@ -1,4 +1,5 @@
 /** Whether a quorum is reachable. This only decides which requests fail fast: safety never depends on it. */
+import { EpoxyError } from "../../protocol/errors.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink } from "./context.ts";
@@ -28,4 +29,9 @@ export function quorumResponded(ctx: Context, atMs: number): boolean {
     );
   };
   return link.voters.filter(hasResponded).length >= thresholds(link.voters.length).slow;
+}
+
+/** The error for a request that is refused before anything is proposed, because no quorum is reachable. */
+export function noQuorum(): EpoxyError {
+  return new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything; nothing was proposed");
 }

@@ -52,7 +52,7 @@ export function createWaiters({ clock, limits, stop, fatal, poll }: Dependencies
   async function pollWhileWaiting(): Promise<void> {
     isPolling = true;
     for (let ids = [...waiters.keys()]; ids.length > 0 && !stop.signal.aborted; ids = [...waiters.keys()]) {
-      await clock.sleep(limits.awaitedLookMs, stop.signal);
+      await clock.sleep(limits.outcomePollMs, stop.signal);
       // If the store is unreachable, the next round retries.
       await poll(ids.filter((id) => waiters.has(id))).catch(fatal);
     }

@@ -3,7 +3,7 @@ import { ownCommit } from "../../protocol/acceptor.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { CommitPath, Deps, Epoch, InstanceId, Step, Value } from "../../protocol/types.ts";
 import { votersCommitIn } from "../../protocol/voter-commit.ts";
-import { type Context, take } from "../core/context.ts";
+import { applyStep, type Context } from "../core/context.ts";
 import type { Transaction } from "../ports.ts";
 import { commitEverywhere } from "./commit-everywhere.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execute.ts";
@@ -57,7 +57,7 @@ async function commitHere(
 ): Promise<void> {
   const executeIt = executeInFewRuns(ctx, at.id);
   const transaction = transactWithRetry(ctx, (tx): { reply: CommitStep["reply"]; executed: Executed | null } => {
-    const reply = take(tx, step(tx));
+    const reply = applyStep(tx, step(tx));
     return { reply, executed: reply.kind === "committed" ? executeIt(tx) : null };
   });
   transaction.catch((error: unknown) => ctx.unexecuted.recordFailure([at.id], error));

@@ -4,7 +4,7 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, membersOf, respondedSince } from "../core/context.ts";
-import { noQuorum } from "../core/no-quorum.ts";
+import { noQuorum } from "../core/reachable.ts";
 
 type ShownTime = { readonly id: ReplicaId; readonly wallMs: number };
 

@@ -1,8 +1,8 @@
 /** Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked. spec/LEASES.md steps 9 and 11. */
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
+import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
-import type { Propose } from "../write/propose.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";

@@ -1,7 +1,7 @@
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
+import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
-import type { Propose } from "../write/propose.ts";
 
 /** Batches the renewals that arrive close together. They commute, so the instance commits in one round trip. */
 export type Renewals = {

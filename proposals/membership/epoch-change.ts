@@ -23,7 +23,7 @@ import { instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { PeerReply, PeerRequestOf } from "../../protocol/messages.ts";
 import { boundary, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, InstanceId, ReplicaId, ReplicaState } from "../../protocol/types.ts";
-import { allOpen, applyWrites, type Context, suspected, take } from "../core/context.ts";
+import { allOpen, applyStep, applyWrites, type Context, suspected } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
@@ -49,7 +49,7 @@ export async function handleFreeze(ctx: Context, epoch: Epoch): Promise<PeerRepl
       code: "notReady",
       message: `this replica has not executed ${length} instances yet: it freezes the epoch once it has caught up`,
     };
-  const first = await ctx.store.transact((tx) => take(tx, freeze(tx, epoch)));
+  const first = await ctx.store.transact((tx) => applyStep(tx, freeze(tx, epoch)));
   if (first.kind === "already") return { kind: "freezeOk", reported: first.reported };
   if (first.kind !== "frozen") return first;
   await loadIdentity(ctx);
@@ -57,14 +57,14 @@ export async function handleFreeze(ctx: Context, epoch: Epoch): Promise<PeerRepl
   const open = await allOpen(ctx);
   const [progress] = await ctx.store.read("progress", [""]);
   const reported = makeSettled(progress?.executed ?? [], open);
-  const fixed = await ctx.store.transact((tx) => take(tx, report(tx, { epoch, reported })));
+  const fixed = await ctx.store.transact((tx) => applyStep(tx, report(tx, { epoch, reported })));
   about(ctx.log, { epoch }).info({ listed: reported.listed.length }, "frozen");
   return { kind: "freezeOk", reported: fixed.reported };
 }
 
 export async function handleClose(ctx: Context, request: PeerRequestOf<"closePrepare"> | PeerRequestOf<"closeAccept">): Promise<PeerReply> {
   return ctx.store.transact((tx) =>
-    request.kind === "closePrepare" ? take<PeerReply>(tx, closePrepare(tx, request)) : take(tx, closeAccept(tx, request)),
+    request.kind === "closePrepare" ? applyStep<PeerReply>(tx, closePrepare(tx, request)) : applyStep(tx, closeAccept(tx, request)),
   );
 }
 
@@ -117,7 +117,7 @@ async function enterNextEpoch(ctx: Context, parts: Dependencies, { epoch, self }
     if (digestCall !== null && !(await mayEnter(ctx, parts, { epoch, copiedIn, digest, digestCall }))) return false;
     const reply = await ctx.store.transact((tx): ActivateReply => {
       if (!isStillIn(tx, epoch)) return { kind: "notReady", ids: [] };
-      const activated = take(tx, activate(tx));
+      const activated = applyStep(tx, activate(tx));
       if (isAtEnd && activated.kind === "activated") tx.put({ kind: "ends", id: "", record: withEnd(tx.get("ends", ""), epoch, digest) });
       return activated;
     });

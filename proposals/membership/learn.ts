@@ -23,8 +23,8 @@ import { about } from "../core/log-subject.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
 import { rangesOf } from "../sync/fetch.ts";
-import { allocateTransferId, countPage } from "../write/slots.ts";
 import { loadMembers } from "./members.ts";
+import { allocateTransferId, countPage, getTransfer } from "./transfer-state.ts";
 
 /**
  * The progress of a transfer. `copy` is its id. Changes up to `position` are applied. `pages` counts the record pages since changes were
@@ -107,7 +107,7 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
 
 /** Fencing: only the newest transfer may write, and none once this replica executes on its own. */
 function assertCurrentTransfer(tx: Transaction, transferId: number): void {
-  if (tx.get("progress", "") === null && tx.get("slots", "")?.next === transferId) return;
+  if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;
   throw new EpoxyError("notReady", "another snapshot transfer has started or completed, so this one ends");
 }
 
@@ -335,7 +335,7 @@ async function completeTransfer(ctx: Context, { transferId, stored, prefix, abov
   await ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);
     // If two calls completed the transfer at two positions, the instances between them would be executed twice.
-    if (tx.get("slots", "")?.epoch !== stored)
+    if (getTransfer(tx)?.pages !== stored)
       throw new EpoxyError("notReady", "another call has continued this snapshot transfer meanwhile, so this one ends");
     tx.need(() => above.map((id) => ({ kind: "instance", id: instanceName(id) })));
     for (const id of above) markExecuted(tx, id, true);

@@ -7,7 +7,7 @@ import { decodeMembers, encodeMembers, firstMembers, withFounders } from "../../
 import type { PeerReply, PeerRequestOf, RequestHeader } from "../../protocol/messages.ts";
 import { newTokenBase } from "../../protocol/tokens.ts";
 import type { Epoch, Members, ReplicaId, ReplicaState } from "../../protocol/types.ts";
-import type { BootstrapInput } from "../api.ts";
+import type { BootstrapInput, Propose } from "../api.ts";
 import { type Context, MEMBERS_KEY } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
 import { loadIdentity } from "../core/identity.ts";
@@ -15,7 +15,6 @@ import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { firstClosedHour } from "../idempotency/closed-hours.ts";
 import { CorruptRecord } from "../ports.ts";
 import type { Reader } from "../read/read.ts";
-import type { Propose } from "../write/propose.ts";
 
 /** Makes a new cluster on an empty store, with this replica as replica 1 and only voter. @returns false if the store had a replica */
 export async function bootstrap(ctx: Context, input: BootstrapInput): Promise<boolean> {

@@ -13,13 +13,13 @@ import { mergeSettled } from "../../protocol/settled.ts";
 import type { Ballot, ChainLink, Epoch, Members, ReplicaId, Settled } from "../../protocol/types.ts";
 import { fetchChain, learnChain, takeLinks } from "../core/chain.ts";
 import {
+  applyStep,
   type Context,
   currentLink,
   membersOf,
   replicationPeers,
   requireIdentity,
   respondedSince,
-  take,
   votersOf,
 } from "../core/context.ts";
 import { sha256 } from "../core/hash.ts";
@@ -218,7 +218,7 @@ async function freezeQuorum(ctx: Context, epoch: Epoch, deadlineMs: number): Pro
 async function decide(ctx: Context, epoch: Epoch, own: ChainLink, deadlineMs: number): Promise<ChainLink | null> {
   let above: Ballot | null = null;
   for (let attempt = 0; ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted; attempt++) {
-    const reserved = await ctx.store.transact((tx) => take(tx, reserveCloseBallot(tx, { epoch, above })));
+    const reserved = await ctx.store.transact((tx) => applyStep(tx, reserveCloseBallot(tx, { epoch, above })));
     if (reserved.kind === "staleEpoch") return null;
     if (reserved.kind !== "reserved") throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
     const round = await paxosRound(ctx, epoch, reserved.ballot, own);

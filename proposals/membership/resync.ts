@@ -13,8 +13,8 @@ import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import type { Transaction } from "../ports.ts";
-import { allocateTransferId } from "../write/slots.ts";
 import { reportStatus } from "./report-status.ts";
+import { allocateTransferId } from "./transfer-state.ts";
 
 /** Each method is documented at the function that implements it. */
 export type Resync = {

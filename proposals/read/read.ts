@@ -7,7 +7,7 @@ import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts"
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
 import type { Frontier, Key, KeyState } from "../../protocol/types.ts";
-import type { ReadMode, Throttle } from "../api.ts";
+import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumCall } from "../core/quorum-call.ts";
@@ -15,7 +15,6 @@ import { quorumReachable } from "../core/reachable.ts";
 import { StoreInDoubt } from "../ports.ts";
 import { farBehind } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
-import type { Propose } from "../write/propose.ts";
 import type { ReadIndexBatcher } from "./batch.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
 import type { OptimisticCache } from "./optimistic-cache.ts";

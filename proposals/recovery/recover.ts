@@ -9,7 +9,7 @@ import type { Thresholds } from "../../protocol/quorum.ts";
 import { type Candidate, concludeRecover, concludeValidate, concludeWaiting, type Proposal } from "../../protocol/recovery.ts";
 import type { Ballot, Deps, Epoch, InstanceId, InstanceRecord, ReplicaId, Value } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { type Context, take, votersOf } from "../core/context.ts";
+import { applyStep, type Context, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies, startQuorumCall } from "../core/quorum-call.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
@@ -80,7 +80,7 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<
   const above = state.ballotsSeen.get(id) ?? null;
   const self = ctx.identity.replica?.self as ReplicaId;
   const { started, record, replica } = await ctx.store.transact((tx) => {
-    const started = take(tx, startRecovery(tx, { id, self, above }));
+    const started = applyStep(tx, startRecovery(tx, { id, self, above }));
     return { started, record: getInstance(tx, id), replica: tx.get("replica", "") };
   });
   if (started.kind === "committed") {

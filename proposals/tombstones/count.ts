@@ -42,7 +42,7 @@ export function createTombstoneCounter(ctx: Context): TombstoneCounter {
         // The empty key is reserved for the members.
         scanned += page.filter((key) => key !== "").length;
       };
-      for await (const tombstones of scanTombstones(ctx, ctx.limits.countRests, onPage)) {
+      for await (const tombstones of scanTombstones(ctx, ctx.limits.countSleepFactor, onPage)) {
         count += tombstones.length;
         for (const { key } of tombstones) bytes += RECORD_BYTES + 2 * key.length;
       }

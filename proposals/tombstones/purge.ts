@@ -7,12 +7,12 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import { decodeMembers, encodeMembers } from "../../protocol/members.ts";
 import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
 import type { Command, InstanceId, PurgeState, ReplicaId } from "../../protocol/types.ts";
+import type { Propose } from "../api.ts";
 import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
 import { quorumReachable } from "../core/reachable.ts";
 import { agreedTime } from "../idempotency/clocks.ts";
 import { type ClosedHours, closableHour } from "../idempotency/closed-hours.ts";
 import type { Reader } from "../read/read.ts";
-import type { Propose } from "../write/propose.ts";
 import { scanTombstones } from "./scan.ts";
 
 type Dependencies = {

@@ -6,7 +6,7 @@ import { sameDeps } from "../../protocol/deps.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { concludePreAccepts } from "../../protocol/owner.ts";
 import type { Deps, Epoch, InstanceId, Payload, ReplicaId, Value } from "../../protocol/types.ts";
-import { type Context, suspected, take, votersOf } from "../core/context.ts";
+import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
 import { quorumRoundTripMs, roundTripMs } from "../core/round-trips.ts";
@@ -102,7 +102,7 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
 }
 
 async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void> {
-  const accepted = await transactWithRetry(ctx, (tx) => take(tx, selfAccept(tx, { id: own.id, deps })));
+  const accepted = await transactWithRetry(ctx, (tx) => applyStep(tx, selfAccept(tx, { id: own.id, deps })));
   if (accepted.kind === "lost") return;
   const { voters, need } = votersOf(ctx, own.epoch);
   const ballot = ownerBallot(own.epoch, own.id);

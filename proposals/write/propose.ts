@@ -6,10 +6,9 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
 import type { Check, Command, Entry } from "../../protocol/types.ts";
-import type { ProposeInput, ProposeResult } from "../api.ts";
+import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
 import { assertFormat, type Context, requireIdentity } from "../core/context.ts";
-import { noQuorum } from "../core/no-quorum.ts";
-import { quorumReachable } from "../core/reachable.ts";
+import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
 import { farBehind } from "../sync/catch-up.ts";
@@ -18,9 +17,6 @@ import { within } from "../timers.ts";
 import type { WriteBatcher } from "./batch.ts";
 import { nothingProposed, outcomeUnknown } from "./refusals.ts";
 import type { ClientRequest, ClientState } from "./submit.ts";
-
-/** Commits the commands and resolves once they are executed here. See api.ts for what it throws. */
-export type Propose = (input: ProposeInput) => Promise<ProposeResult>;
 
 /** The checks that lease commands must pass before they are proposed. leases/admission.ts implements them. */
 export type LeaseAdmission = {

@@ -77,24 +77,3 @@ export function createSlots({ clock, limits, identity }: Pick<Context, "clock" |
     },
   };
 }
-
-/**
- * Allocates the id of a snapshot transfer: one of this replica's slots, which no instance ever uses. It acts as a fencing token, so that
- * late steps of an older transfer are ignored (RECONFIGURE step 3).
- */
-export function allocateTransferId(tx: Transaction): number {
-  const next = slot((tx.get("slots", "")?.next ?? 1) + 1);
-  tx.put({ kind: "slots", id: "", record: { next, epoch: 0 as Epoch } });
-  tx.put({ kind: "copied", id: "", record: null });
-  return next;
-}
-
-/**
- * Counts the stored pages of the transfer, this one included. The final step uses the count to detect that another process has stored more
- * pages meanwhile. During a transfer, the record's `epoch` field holds this count.
- */
-export function countPage(tx: Transaction, transferId: number): number {
-  const pages = ((tx.get("slots", "")?.epoch ?? 0) + 1) as Epoch;
-  tx.put({ kind: "slots", id: "", record: { next: slot(transferId), epoch: pages } });
-  return pages;
-}

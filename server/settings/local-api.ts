@@ -13,12 +13,12 @@ const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = { "0.0.0.0": "127
 /** @throws InputError if the config file cannot be read, or the listen address is invalid */
 export function localApiUrl(flags: Flags, environment: Environment): string {
   const path = flags.config ?? variable(environment, "EPOXY_CONFIG");
-  const { said } = createSources({ flags, environment, file: path === null ? {} : readUnchecked(path) }, []);
+  const { settingValue } = createSources({ flags, environment, file: path === null ? {} : readUnchecked(path) }, []);
   const problems: string[] = [];
-  const listen = parseListen("api-listen", said("apiListen") ?? API_LISTEN_DEFAULT, problems);
+  const listen = parseListen("api-listen", settingValue("apiListen") ?? API_LISTEN_DEFAULT, problems);
   if (problems.length > 0) throw new InputError(problems.join("; "));
   const host = LOOPBACK_OF[listen.host] ?? listen.host;
-  return `${said("apiTlsCert") === null ? "http" : "https"}://${host.includes(":") ? `[${host}]` : host}:${listen.port}`;
+  return `${settingValue("apiTlsCert") === null ? "http" : "https"}://${host.includes(":") ? `[${host}]` : host}:${listen.port}`;
 }
 
 function readUnchecked(path: string): ConfigFile {

@@ -9,12 +9,12 @@ export type OpenedFile = { readonly path: string } & ({ readonly bytes: Uint8Arr
 type Input = {
   readonly configFile: string | null;
   readonly readFile: ReadFile;
-  readonly said: (setting: Setting) => string | null;
+  readonly settingValue: (setting: Setting) => string | null;
   readonly sources: Readonly<Partial<Record<Setting, string>>>;
 };
 
 /** A relative path in the config file is tried in the working directory, as released versions do, and then beside the config file. */
-export function createPathResolver({ configFile, readFile, said, sources }: Input, warnings: string[]) {
+export function createPathResolver({ configFile, readFile, settingValue, sources }: Input, warnings: string[]) {
   const open = (path: string): OpenedFile => {
     try {
       return { path, bytes: readFile(path) };
@@ -23,7 +23,7 @@ export function createPathResolver({ configFile, readFile, said, sources }: Inpu
     }
   };
   return (setting: Setting): OpenedFile | null => {
-    const path = said(setting);
+    const path = settingValue(setting);
     if (path === null) return null;
     const given = open(path);
     if (configFile === null || sources[setting] !== FROM_FILE) return given;

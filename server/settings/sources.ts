@@ -78,7 +78,7 @@ export function candidatesOf(setting: Setting, { flags, environment, file }: Ori
 /** @param warnings gets a sentence when a variable of another program, such as TEMPORAL_ADDRESS, overrules the config file */
 export function createSources(origins: Origins, warnings: string[]) {
   const sources: Partial<Record<Setting, string>> = {};
-  const said = (setting: Setting): string | null => {
+  const settingValue = (setting: Setting): string | null => {
     const [chosen] = candidatesOf(setting, origins);
     if (chosen === undefined) return null;
     const { source, value, isForeign } = chosen;
@@ -88,5 +88,5 @@ export function createSources(origins: Origins, warnings: string[]) {
       warnings.push(`${source} overrules ${setting} of the config file; ${VARIABLES[setting][0]} would overrule both`);
     return value;
   };
-  return { said, sources };
+  return { settingValue, sources };
 }

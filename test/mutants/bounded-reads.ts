@@ -4,7 +4,7 @@ const BARRIER = "proposals/read/periodic-barrier.ts";
 const READER = "proposals/read/bounded.ts";
 
 function planted(name: string, file: string, from: string, to: string, test: string): Mutant {
-  return mutant(10, `61c: ${name}`, file, from, to, `proposals/bounded-read: ${test}`);
+  return mutant(`61c: ${name}`, file, from, to, `proposals/bounded-read: ${test}`);
 }
 
 /** spec/PROPOSAL.md step 61c: each mutant omits a check of a read with a bounded age. */

@@ -3,7 +3,6 @@ import { type Mutant, mutant } from "./mutant.ts";
 /** spec/KEYS.md: each mutant omits a rule about idempotency keys or previous values. */
 export const keys: readonly Mutant[] = [
   mutant(
-    "K",
     "idempotency records expire an hour early",
     "proposals/sync/prune.ts",
     "const closedHour = newestClosedHour();",
@@ -11,7 +10,6 @@ export const keys: readonly Mutant[] = [
     "proposals/hours",
   ),
   mutant(
-    "K",
     "idempotency records of plain keys expire with their own hour",
     "protocol/idempotency.ts",
     "hourOfKey(key) === null ? RECORD_HOURS : 0",
@@ -19,7 +17,6 @@ export const keys: readonly Mutant[] = [
     "proposals/tombstones: idempotency keys",
   ),
   mutant(
-    "K",
     "a key that names its hour is timestamped on arrival",
     "proposals/idempotency/timestamps.ts",
     "return hour * BUCKET_MS;",
@@ -27,7 +24,6 @@ export const keys: readonly Mutant[] = [
     "proposals/hours",
   ),
   mutant(
-    "K",
     "a key may name an hour before the first closed one",
     "proposals/idempotency/timestamps.ts",
     "closed !== null && hour > closed &&",
@@ -35,7 +31,6 @@ export const keys: readonly Mutant[] = [
     "proposals/hours: an hour of long ago",
   ),
   mutant(
-    "K",
     "previous values have no bound",
     "proposals/execution/previous.ts",
     "if (bytes > bytesLeft) return change;",
@@ -43,7 +38,6 @@ export const keys: readonly Mutant[] = [
     "proposals/large-changes: a proposal of deletes",
   ),
   mutant(
-    "K",
     "previous values do not count towards a transaction",
     "proposals/execution/execute.ts",
     "bytes += previousWeight(change);",

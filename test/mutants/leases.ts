@@ -3,7 +3,6 @@ import { type Mutant, mutant } from "./mutant.ts";
 /** spec/LEASES.md: each mutant omits one of its rules. */
 export const leases: readonly Mutant[] = [
   mutant(
-    "L",
     "a lease expires however often it was renewed",
     "protocol/leases.ts",
     "if (command.renewals !== null && command.renewals !== lease.renewals)",
@@ -11,7 +10,6 @@ export const leases: readonly Mutant[] = [
     "protocol/leases: H3",
   ),
   mutant(
-    "L",
     "a lease gets an id that another one had",
     "proposals/leases/leases.ts",
     "random.id().slice(CLUSTER_DIGITS)",
@@ -19,7 +17,6 @@ export const leases: readonly Mutant[] = [
     "sim/leases.slow: H6",
   ),
   mutant(
-    "L",
     "a key is deleted whatever its lease is by now",
     "protocol/state-machine.ts",
     "if (before.lease !== command.lease)",
@@ -27,7 +24,6 @@ export const leases: readonly Mutant[] = [
     "protocol/leases: H2",
   ),
   mutant(
-    "L",
     "a learner does not track the leases that end during its snapshot transfer",
     "proposals/membership/learn.ts",
     'write.kind === "lease" && write.record === null ?',
@@ -35,7 +31,6 @@ export const leases: readonly Mutant[] = [
     "proposals/leases: H11",
   ),
   mutant(
-    "L",
     "a voter counts the time in which no quorum is reachable",
     "proposals/leases/cluster-status.ts",
     "return seenMs.sort((a, b) => b - a)[thresholds(voters.length).slow - 1] as number;",
@@ -43,7 +38,6 @@ export const leases: readonly Mutant[] = [
     "sim/leases.slow: H4",
   ),
   mutant(
-    "L",
     "the time before a renewal was seen counts for it",
     "proposals/leases/expiry-clock.ts",
     "return elapsedMs + sinceMs;",
@@ -51,7 +45,6 @@ export const leases: readonly Mutant[] = [
     "proposals/leases: step 8",
   ),
   mutant(
-    "L",
     "only the voter that ended a lease deletes its keys",
     "proposals/leases/expiry.ts",
     "if (!mayDelete || nowMs - sinceMs >= cluster.turnMs(id))",
@@ -59,7 +52,6 @@ export const leases: readonly Mutant[] = [
     "sim/leases.slow: H13",
   ),
   mutant(
-    "L",
     "the holder counts from the response, not from when it sent the request",
     "epoxy-client/src/leases.ts",
     "passedMs = sentMs;",
@@ -67,7 +59,6 @@ export const leases: readonly Mutant[] = [
     "client/leases: a lease counts from when its request was sent",
   ),
   mutant(
-    "L",
     "a missing record counts as the end of a lease",
     "proposals/leases/expiry.ts",
     "await findAlive(parts, withKeys)",
@@ -75,7 +66,6 @@ export const leases: readonly Mutant[] = [
     "proposals/lease-memory: step 11a",
   ),
   mutant(
-    "L",
     "a lease expires with a renewal count that was not timed",
     "proposals/leases/expiry.ts",
     "const commands = due.flatMap((command, i)",
@@ -83,7 +73,6 @@ export const leases: readonly Mutant[] = [
     "proposals/lease-memory: step 9",
   ),
   mutant(
-    "L",
     "the token base comes from the backup alone",
     "proposals/membership/members.ts",
     "tokenBase ?? restored?.version ?? 0",
@@ -91,7 +80,6 @@ export const leases: readonly Mutant[] = [
     "server/restores: tokens grow when one backup is restored twice",
   ),
   mutant(
-    "L",
     "the token base comes from the clock alone",
     "protocol/tokens.ts",
     " && base > restored - VERSIONS_OF_A_RESTORE",
@@ -99,7 +87,6 @@ export const leases: readonly Mutant[] = [
     "server/restores: tokens grow under a clock that is behind",
   ),
   mutant(
-    "L",
     "a lease of the old cluster takes keys",
     "proposals/write/propose.ts",
     "parts.leaseAdmission.withoutForeignLeases(requested)",

@@ -3,7 +3,6 @@ import { type Mutant, mutant } from "./mutant.ts";
 /** spec/PROPOSAL.md step 61b: each mutant omits a step that makes a list linearizable. */
 export const lists: readonly Mutant[] = [
   mutant(
-    10,
     "a list waits for nothing that is open at a voter",
     "protocol/acceptor-read.ts",
     "open.filter((id) => !covers(executed, id))",
@@ -11,7 +10,6 @@ export const lists: readonly Mutant[] = [
     "proposals/list-ordered: has each write",
   ),
   mutant(
-    10,
     "a list waits for nothing that a voter has executed",
     "proposals/read/barrier.ts",
     "idsBetween(executed, globalFloor)",
@@ -19,7 +17,6 @@ export const lists: readonly Mutant[] = [
     "proposals/list-ordered: has writes",
   ),
   mutant(
-    10,
     "a list shows a counter as it is here",
     "proposals/read/list.ts",
     "if (added.length === 0)",
@@ -27,7 +24,6 @@ export const lists: readonly Mutant[] = [
     "proposals/list-ordered: reads a counter again",
   ),
   mutant(
-    10,
     "a list trusts a speculative record",
     "proposals/store/transaction.ts",
     "lastConfirmed(cache.get(kind, id))",

@@ -13,7 +13,7 @@ import { runSeeds } from "./seeds.ts";
 import { root } from "./tree.ts";
 
 /** The header of the table in spec/INVARIANTS.md. */
-const HEADER = "| mutant | section | test that catches it | simulator |";
+const HEADER = "| mutant | test that catches it |";
 
 const values = readOptions(import.meta.url, {
   only: { type: "string", default: "" },
@@ -49,7 +49,6 @@ async function huntAll(): Promise<boolean> {
   const clean = await hunt(null, { tests: allTests(), seedsSeconds: seedsSeconds > 0 ? Number.POSITIVE_INFINITY : 0 });
   const isClean = clean.broken === null && clean.test === null && (clean.seeds?.violation ?? null) === null;
   console.log(`${isClean ? "clean" : "NOT CLEAN"}  ${summary(clean)}`);
-  if (values.save && clean.broken === null) save(clean);
   return isGood && isClean;
 }
 
@@ -76,13 +75,9 @@ function save(found: Hunt): void {
   if (start === 1) throw new Error(`spec/INVARIANTS.md has no line "${HEADER}"`);
   const length = lines.slice(start).findIndex((line) => !line.startsWith("|"));
   const rows = new Map(lines.slice(start, start + length).map((line) => [line.split(" | ")[0]?.slice(2), line]));
-  const [name = "", ...rest] = cells(found);
-  rows.set(name, `| ${[name, sectionOf(name), ...rest].join(" | ")} |`);
-  const ordered = [...mutants.map((mutant) => mutant.name), NO_MUTANT].flatMap((each) => rows.get(each) ?? []);
+  const [name = "", test] = cells(found);
+  rows.set(name, `| ${name} | ${test} |`);
+  const ordered = mutants.flatMap((each) => rows.get(each.name) ?? []);
   lines.splice(start, length, ...ordered);
   writeFileSync(file, lines.join("\n"));
-}
-
-function sectionOf(name: string): string {
-  return `${mutants.find((mutant) => mutant.name === name)?.section ?? ""}`;
 }

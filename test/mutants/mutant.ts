@@ -1,11 +1,6 @@
-/** "K" is spec/KEYS.md, "L" spec/LEASES.md and "T" spec/TOMBSTONES.md. */
-type Section = 7 | 10 | "K" | "L" | "T";
-
 /** One planted bug, as text replacements in the shipped files. */
 export type Mutant = {
   readonly name: string;
-  /** spec/INVARIANTS.md describes the sections. */
-  readonly section: Section;
   /** Each `from` occurs in its file exactly once. */
   readonly edits: readonly { readonly file: string; readonly from: string; readonly to: string }[];
   /** The tests that should catch it. One failure is enough. The simulator runs after them. */
@@ -22,9 +17,8 @@ export function testRef(text: string): TestRef {
   return { file: `test/${file}.test.ts`, name: rest.length === 0 ? null : rest.join(": ") };
 }
 
-export const mutant = (section: Section, name: string, file: string, from: string, to: string, ...tests: readonly string[]): Mutant => ({
+export const mutant = (name: string, file: string, from: string, to: string, ...tests: readonly string[]): Mutant => ({
   name,
-  section,
   edits: [{ file, from, to }],
   tests: tests.map(testRef),
 });

@@ -25,7 +25,7 @@ describe("a mutant whose replacement text is invalid is broken, not caught", () 
     ["a syntax error", "return {;", "protocol/sets"],
   ] as const) {
     test(name, async () => {
-      const invalid = mutant(10, name, "protocol/quorum.ts", from, to, tests);
+      const invalid = mutant(name, "protocol/quorum.ts", from, to, tests);
       const result = await hunt(invalid, { tests: invalid.tests, seedsSeconds: 0 });
       assert.notEqual(result.broken, null);
       assert.equal(result.test, null);

@@ -5,7 +5,6 @@ const FILE = "proposals/execution/short-commit.ts";
 /** spec/PROPOSAL.md steps 25b and 51b. */
 export const shortCommits: readonly Mutant[] = [
   mutant(
-    7,
     "a short Commit's hash is not compared",
     FILE,
     " && hashOf(value) === hash",
@@ -13,7 +12,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: does not commit another payload",
   ),
   mutant(
-    7,
     "a short Commit is sent in an older format",
     FILE,
     "< FIRST_SHORT_COMMIT_FORMAT",
@@ -21,7 +19,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: before the upgrade from format 5",
   ),
   mutant(
-    7,
     "a short Commit is sent to a learner",
     FILE,
     "isVoter && hasEntered",
@@ -29,7 +26,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: a learner the whole one",
   ),
   mutant(
-    7,
     "a short Commit is sent to a voter in an older epoch",
     FILE,
     "isVoter && hasEntered",
@@ -37,7 +33,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: has not entered the epoch",
   ),
   mutant(
-    7,
     "a short Commit trusts a cached absence",
     FILE,
     " ?? ctx.store.transact((tx) => payloadIn(getInstance(tx, id), payloadHash))",
@@ -45,7 +40,6 @@ export const shortCommits: readonly Mutant[] = [
     "proposals/short-commit: another server wrote",
   ),
   mutant(
-    7,
     "no whole Commit follows a missing payload",
     "proposals/execution/commit-everywhere.ts",
     ' && response.reply.kind === "ok"',

@@ -3,7 +3,6 @@ import { type Mutant, mutant, testRef } from "./mutant.ts";
 /** spec/TOMBSTONES.md: each mutant omits one of its rules. */
 export const tombstones: readonly Mutant[] = [
   mutant(
-    "T",
     "a tombstone is purged whatever its version is by now",
     "protocol/state-machine.ts",
     "if (value !== null || version !== command.version)",
@@ -11,7 +10,6 @@ export const tombstones: readonly Mutant[] = [
     "protocol/tombstones: step 8",
   ),
   mutant(
-    "T",
     "the first version after a purge is 1",
     "protocol/state-machine.ts",
     "return version === 0 ? (above?.version ?? 0) : version;",
@@ -19,7 +17,6 @@ export const tombstones: readonly Mutant[] = [
     "protocol/tombstones: step 4",
   ),
   mutant(
-    "T",
     "a version is above the floor of the replica that executes, not of the owner",
     "protocol/state-machine.ts",
     "above: aboveOf(entries) };",
@@ -27,7 +24,6 @@ export const tombstones: readonly Mutant[] = [
     "protocol/tombstones: step 4",
   ),
   mutant(
-    "T",
     "a counter loses the base of its version",
     "protocol/state-machine.ts",
     "if (from === undefined)",
@@ -35,7 +31,6 @@ export const tombstones: readonly Mutant[] = [
     "protocol/tombstones: step 5",
   ),
   mutant(
-    "T",
     "an instance names the floor that its owner first knew",
     "protocol/tombstones.ts",
     "let found = known.get(state);",
@@ -44,7 +39,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: a write that became a Nop",
   ),
   mutant(
-    "T",
     "tombstones are purged before all have executed the beginning of the purge day",
     "proposals/tombstones/purge.ts",
     "covers(ctx.progress.globalFloor, begun.day.instance)",
@@ -52,7 +46,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: nothing is purged while",
   ),
   mutant(
-    "T",
     "each replica purges tombstones by itself",
     "proposals/tombstones/purge.ts",
     "const { outcome } = await parts.propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });",
@@ -61,7 +54,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: a tombstone is purged",
   ),
   mutant(
-    "T",
     "tombstones are purged in the middle of a cycle",
     "proposals/write/propose.ts",
     "isLast ? Number.MAX_SAFE_INTEGER :",
@@ -69,7 +61,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: a tombstone is purged",
   ),
   {
-    section: "T",
     name: "tombstones are purged on the next purge day",
     edits: [
       { file: "proposals/tombstones/purge.ts", from: "if (day < present.day)", to: "if (day <= present.day)" },
@@ -78,7 +69,6 @@ export const tombstones: readonly Mutant[] = [
     tests: [testRef("sim/purge.slow: a tombstone is purged")],
   },
   {
-    section: "T",
     name: "purge days pass as fast as hours are closed",
     edits: [
       { file: "proposals/tombstones/purge.ts", from: "closedHour < closableHour(nowMs, ctx.limits) - count", to: "count === 0" },
@@ -87,7 +77,6 @@ export const tombstones: readonly Mutant[] = [
     tests: [testRef("sim/purge.slow: a day takes a day")],
   },
   mutant(
-    "T",
     "a purge day begins while clocks are far ahead of the closed hours",
     "proposals/tombstones/purge.ts",
     "closedHour < closableHour(nowMs, ctx.limits) - count",
@@ -95,7 +84,6 @@ export const tombstones: readonly Mutant[] = [
     "sim/purge.slow: clocks that were a year ahead",
   ),
   mutant(
-    "T",
     "a learner keeps a page that is older than the changes it has",
     "proposals/membership/learn.ts",
     "ahead.position === position ||",
@@ -103,7 +91,6 @@ export const tombstones: readonly Mutant[] = [
     "proposals/learning: a prefetched page is fetched again",
   ),
   mutant(
-    "T",
     "a backup has no floor",
     "proposals/backup/take.ts",
     "(decodeMembers(members.value).forgetting?.floor ?? 0)",
@@ -111,7 +98,6 @@ export const tombstones: readonly Mutant[] = [
     "server/backup: TOMBSTONES 10",
   ),
   {
-    section: "T",
     name: "a backup has the floor of its beginning",
     edits: [
       {
@@ -128,7 +114,6 @@ export const tombstones: readonly Mutant[] = [
     tests: [testRef("server/backup: TOMBSTONES 10")],
   },
   mutant(
-    "T",
     "a backup without a floor is completed after purging has begun",
     "proposals/backup/take.ts",
     "floor > 0 && !isPurging",

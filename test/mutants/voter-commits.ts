@@ -6,11 +6,10 @@ const COMMIT = "if (implied !== null) void commitAccepted(ctx, implied);";
 
 /** spec/PROPOSAL.md steps 24a and 51c: each mutant applies them where they do not hold, or omits a part of them. */
 export const voterCommits: readonly Mutant[] = [
-  mutant(7, "24a: a voter commits at any ballot", RULE, "ballot.counter !== 0 || ", "", "T43"),
-  mutant(7, "24a: a voter commits among five", RULE, ".slow === 2", ".slow <= 3", "T43"),
-  mutant(7, "24a: the quorum of the newest link counts", RULE, "linkOf(chain, epoch)", "chain.at(-1) ?? null", "T42"),
+  mutant("24a: a voter commits at any ballot", RULE, "ballot.counter !== 0 || ", "", "T43"),
+  mutant("24a: a voter commits among five", RULE, ".slow === 2", ".slow <= 3", "T43"),
+  mutant("24a: the quorum of the newest link counts", RULE, "linkOf(chain, epoch)", "chain.at(-1) ?? null", "T42"),
   mutant(
-    7,
     "24a: a frozen voter commits what it refuses",
     RULE,
     'reply.kind !== "acceptOk"',
@@ -18,7 +17,6 @@ export const voterCommits: readonly Mutant[] = [
     "T41",
   ),
   mutant(
-    7,
     "24a: the commit does not wait for the durable accept",
     HANDLER,
     "const step = stepAcceptor(tx, request, ctx.limits);",
@@ -28,7 +26,6 @@ export const voterCommits: readonly Mutant[] = [
     "T39",
   ),
   mutant(
-    7,
     "24a: the voter commits but does not execute",
     HANDLER,
     COMMIT,
@@ -36,7 +33,6 @@ export const voterCommits: readonly Mutant[] = [
     "T40",
   ),
   mutant(
-    7,
     "24a: the owner does not broadcast a voter's decision",
     "proposals/write/lead.ts",
     "await commitReported(",
@@ -44,7 +40,6 @@ export const voterCommits: readonly Mutant[] = [
     "T36",
   ),
   mutant(
-    7,
     "24a: a recovery does not broadcast a voter's decision",
     "proposals/recovery/recover.ts",
     "import { commitReported, ",

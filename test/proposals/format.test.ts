@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { openMemoryStore } from "../../proposals/store/memory.ts";
-import { standingOf } from "../../protocol/epoch-fence.ts";
+import { voterStateOf } from "../../protocol/epoch-fence.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
@@ -91,14 +91,14 @@ describe("a process of an older build", () => {
   test("stops participating if it was started before the upgrade", async (t) => {
     const cluster = await formed(t, { newestFormat: 1 });
     const older = openMemoryStore({ disk: cluster.datacenter(3).disk, processId: "older", formats: { newest: 1 } });
-    assert.equal(await older.transact((tx) => standingOf(tx)?.voter), true);
+    assert.equal(await older.transact((tx) => voterStateOf(tx)?.voter), true);
     cluster.formats.newest = 2;
     await cluster.replica(1).upgradeFormat({ timeoutMs: 10_000, check });
     await until("datacenter 3 is there", () => reports(cluster, 3)[0]?.format === 2);
     // Each vote begins with this step. What the store had in memory from before is no longer enough.
     await assert.rejects(
       older.transact((tx) => {
-        const standing = standingOf(tx);
+        const standing = voterStateOf(tx);
         tx.put({ kind: "slots", id: "", record: { next: 1 as never, epoch: standing?.replica.epoch as never } });
       }),
       { name: "MalformedError" },

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { notYetVerified } from "../../proposals/core/voting-guard.ts";
-import { moveNames } from "../../proposals/execution/move-names.ts";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
+import { moveNames } from "../../proposals/sync/move-names.ts";
 import { withFormat } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { standaloneContext } from "../support/standalone-context.ts";

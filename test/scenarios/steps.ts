@@ -1,8 +1,8 @@
 /** Lines that do something: who proposes, reads and recovers, what the network does, who dies, what time it is. */
 
+import { closeOldBuckets } from "../../proposals/idempotency/buckets.ts";
 import { startLoops } from "../../proposals/loops.ts";
 import { createMemoryDisk } from "../../proposals/store/memory.ts";
-import { closeOldBuckets } from "../../proposals/write/buckets.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { PeerReply } from "../../protocol/messages.ts";
 import type { Key } from "../../protocol/types.ts";

@@ -1,4 +1,4 @@
-/** Fault 21: a rolling upgrade to a build that also speaks a newer wire version, and its rollback. */
+/** A rolling upgrade to a build that also speaks a newer wire version, and its rollback. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { Run, TortureCase } from "../case.ts";

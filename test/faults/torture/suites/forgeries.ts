@@ -1,4 +1,4 @@
-/** Fault 14: peer messages from an outsider who knows the cluster well, and invalid ballots from a member. */
+/** Peer messages from an outsider who knows the cluster well, and invalid ballots from a member. */
 import { instanceId } from "../../../../protocol/ids.ts";
 import type { PeerRequest, RequestHeader } from "../../../../protocol/messages.ts";
 import type { Epoch, ReplicaId, Slot } from "../../../../protocol/types.ts";

@@ -1,4 +1,4 @@
-/** Fault 23: random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority fails for good. */
+/** Random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority fails for good. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../support/api.ts";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";

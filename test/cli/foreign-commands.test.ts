@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
-test("habits that work, against three replicas", async (t) => {
+test("commands of etcdctl and consul with the same meaning run against three replicas", async (t) => {
   const { places } = await servedCluster(t);
   const endpoints = `--endpoints=${places.map(({ apiUrl }) => apiUrl.replace("http://", "")).join(",")}`;
   const ran = (words: string) => runCli([endpoints, ...words.split(" ")], { env: { EPOXY_TOKEN: adminToken } });

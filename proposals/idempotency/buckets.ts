@@ -2,10 +2,10 @@
 import { BUCKET_MS, BUCKETS_PER_HOUR } from "../../protocol/conflict.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command } from "../../protocol/types.ts";
+import type { Propose } from "../api.ts";
 import { type Context, currentLink } from "../core/context.ts";
-import { agreedTime, voterClocks } from "../idempotency/clocks.ts";
-import { type ClosedHours, closableHour } from "../idempotency/closed-hours.ts";
-import type { Propose } from "./propose.ts";
+import { agreedTime, voterClocks } from "./clocks.ts";
+import { type ClosedHours, closableHour } from "./closed-hours.ts";
 
 type Dependencies = { readonly propose: Propose; readonly closedHours: ClosedHours };
 

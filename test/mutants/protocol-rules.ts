@@ -6,10 +6,9 @@ const exceptNops = (phase: string) =>
   `accessesConflict(access, entry.access) && !isNop(view.get("instance", \`\${Math.floor(entry.id / 2 ** 40)}.\${entry.id % 2 ** 40}\`))) found.add(entry.id);
       function isNop(record: { readonly phase: string; readonly value: unknown } | null) { return record?.phase === "${phase}" && record.value === "nop"; }`;
 
-/** Section 7: each mutant omits a rule of the protocol, or applies it wrongly. */
-export const section7: readonly Mutant[] = [
+/** Each mutant omits a rule of the protocol, or applies it wrongly. */
+export const protocolRules: readonly Mutant[] = [
   mutant(
-    7,
     "no Validate",
     "protocol/recovery.ts",
     'return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length };',
@@ -17,7 +16,6 @@ export const section7: readonly Mutant[] = [
     "T03",
   ),
   mutant(
-    7,
     "Validate does not register",
     "protocol/acceptor-validate.ts",
     "const writes = [...registration.writes];",
@@ -25,7 +23,6 @@ export const section7: readonly Mutant[] = [
     "T06",
   ),
   mutant(
-    7,
     "one ballot variable",
     "protocol/acceptor.ts",
     "writes: [putInstance({ ...record, ballot })] };",
@@ -33,7 +30,6 @@ export const section7: readonly Mutant[] = [
     "T01",
   ),
   mutant(
-    7,
     "a stale ballot is accepted",
     "protocol/acceptor.ts",
     "  if (compareBallots(record.ballot, ballot) > 0) return nack(record);\n  if (record.phase",
@@ -41,7 +37,6 @@ export const section7: readonly Mutant[] = [
     "T05",
   ),
   mutant(
-    7,
     "no owner guard",
     "protocol/acceptor-own.ts",
     'if (record === null || record.phase !== "preaccepted" || record.ballot.counter !== 0)',
@@ -49,7 +44,6 @@ export const section7: readonly Mutant[] = [
     "T04",
   ),
   mutant(
-    7,
     "fast with n-e-1",
     "protocol/owner.ts",
     "if (agreed >= thresholds.fast)",
@@ -58,7 +52,6 @@ export const section7: readonly Mutant[] = [
     "protocol/owner",
   ),
   mutant(
-    7,
     "followers compared with each other only",
     "protocol/owner.ts",
     "filter((deps) => sameDeps(deps, initDeps)).length;",
@@ -66,7 +59,6 @@ export const section7: readonly Mutant[] = [
     "T02",
   ),
   mutant(
-    7,
     "j3 at n-f-e",
     "protocol/recovery.ts",
     "> thresholds.n - thresholds.f - thresholds.e)",
@@ -74,18 +66,16 @@ export const section7: readonly Mutant[] = [
     "T08",
   ),
   mutant(
-    7,
     "no rule j3",
     "protocol/recovery.ts",
     "if (records.some((record) => (record?.waitingCount ?? 0) >",
     "if (records.some((record) => -(record?.waitingCount ?? 0) >",
     "T07",
   ),
-  mutant(7, "no rule h", "protocol/recovery.ts", "if (count === quorum.length - thresholds.e && all", "if (count === -1 && all", "T03"),
-  mutant(7, "committed Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("committed"), "T29"),
-  mutant(7, "accepted Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("accepted"), "T19"),
+  mutant("no rule h", "protocol/recovery.ts", "if (count === quorum.length - thresholds.e && all", "if (count === -1 && all", "T03"),
+  mutant("committed Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("committed"), "T29"),
+  mutant("accepted Nops leave the conflicts", "protocol/conflict-index.ts", ADDED, exceptNops("accepted"), "T19"),
   mutant(
-    7,
     "deps computed again for a duplicate",
     "protocol/acceptor.ts",
     'return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);',
@@ -93,7 +83,6 @@ export const section7: readonly Mutant[] = [
     "T13",
   ),
   mutant(
-    7,
     "only the latest conflict of each owner",
     "protocol/conflict-index.ts",
     FOUND,
@@ -101,15 +90,13 @@ export const section7: readonly Mutant[] = [
     "T09",
   ),
   mutant(
-    7,
     "silent pruning",
     "protocol/acceptor.ts",
-    "known: ownerDeps.floor, progress: standing.progress }, limits);",
-    "known: ownerDeps.floor, progress: { ...standing.progress, globalFloor: standing.progress.executed } }, limits);",
+    "known: ownerDeps.floor, progress: state.progress }, limits);",
+    "known: ownerDeps.floor, progress: { ...state.progress, globalFloor: state.progress.executed } }, limits);",
     "T30",
   ),
   mutant(
-    7,
     "the response is sent on commit",
     "proposals/execution/outcome.ts",
     "await ctx.waiters.wait(id, left);",
@@ -117,7 +104,6 @@ export const section7: readonly Mutant[] = [
     "T12",
   ),
   mutant(
-    7,
     "acknowledged before it is durable",
     "proposals/store/group-commit.ts",
     "if (mayWaitMs === 0 || later === undefined)",
@@ -125,7 +111,6 @@ export const section7: readonly Mutant[] = [
     "T17",
   ),
   mutant(
-    7,
     "a queued transaction is sent after a reconnect",
     "proposals/store/group-commit.ts",
     "session === current",
@@ -133,7 +118,6 @@ export const section7: readonly Mutant[] = [
     "proposals/store-redis-rollback",
   ),
   mutant(
-    7,
     "thresholds of another epoch",
     "proposals/core/context.ts",
     "const link = linkOf(ctx.identity.chain, epoch);\n  if (link === null) throw",
@@ -141,7 +125,6 @@ export const section7: readonly Mutant[] = [
     "N02",
   ),
   mutant(
-    7,
     "naive switch: nothing is frozen",
     "proposals/membership/reconfigure.ts",
     "const settled = await freezeQuorum(ctx, epoch, deadlineMs);",
@@ -149,15 +132,13 @@ export const section7: readonly Mutant[] = [
     "N01",
   ),
   mutant(
-    7,
     "freeze without the Rep test",
     "protocol/epoch-fence.ts",
-    "const allowed = next === null ? standing.replica.reported : next.settled;",
+    "const allowed = next === null ? state.replica.reported : next.settled;",
     "if (next === null) return true;\n  const allowed = next.settled;",
     "T27",
   ),
   mutant(
-    7,
     "drain before the close is decided",
     "proposals/membership/reconfigure.ts",
     "const decided = await decide(ctx, epoch, own, deadlineMs);",
@@ -165,7 +146,6 @@ export const section7: readonly Mutant[] = [
     "T28",
   ),
   mutant(
-    7,
     "a learner becomes a voter without the values of K",
     "protocol/cluster.ts",
     "    ids.push(id);\n    if (ids.length === MISSING_MAX) break;",
@@ -173,7 +153,6 @@ export const section7: readonly Mutant[] = [
     "N04",
   ),
   mutant(
-    7,
     "a read ignores adders",
     "protocol/acceptor-read.ts",
     'if (access !== "read" && !covers',
@@ -181,24 +160,21 @@ export const section7: readonly Mutant[] = [
     "T32",
   ),
   mutant(
-    7,
     "a read counts a frozen voter",
     "protocol/acceptor-read.ts",
-    "const refused = refusesNew(standing);",
-    "const refused = standing === null || !standing.voter ? notVoting(standing) : null;",
+    "const refused = refusesNew(state);",
+    "const refused = state === null || !state.voter ? notVoting(state) : null;",
     "T34",
   ),
   mutant(
-    7,
     "a read without the epoch fence",
     "protocol/acceptor-read.ts",
-    "if (standing !== null && epoch < standing.replica.epoch)",
-    "if (standing !== null && epoch < 0)",
+    "if (state !== null && epoch < state.replica.epoch)",
+    "if (state !== null && epoch < 0)",
     "T34",
   ),
   {
     name: "idempotency records expire by a local clock",
-    section: 7,
     edits: [
       {
         file: "proposals/sync/prune.ts",
@@ -219,7 +195,6 @@ export const section7: readonly Mutant[] = [
     tests: [testRef("proposals/guards")],
   },
   mutant(
-    7,
     "a timestamp is taken from a clock that is behind",
     "proposals/idempotency/clocks.ts",
     "Math.max(ctx.clock.wallMs(), low - fixedLimits.clocksDifferMs)",
@@ -227,7 +202,6 @@ export const section7: readonly Mutant[] = [
     "proposals/clocks: the first attempt met a clock a day behind",
   ),
   mutant(
-    7,
     "the local clock is trusted when two clocks differ",
     "proposals/idempotency/clocks.ts",
     "if (!isAgreed || low",
@@ -235,15 +209,13 @@ export const section7: readonly Mutant[] = [
     "proposals/clocks: one datacenter is unreachable and the clocks of those left differ",
   ),
   mutant(
-    7,
     "a late page of an older snapshot is accepted",
     "proposals/membership/learn.ts",
-    'if (tx.get("progress", "") === null && tx.get("slots", "")?.next === transferId) return;',
+    'if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;',
     "if (transferId > 0) return;",
     "proposals/learning",
   ),
   mutant(
-    7,
     "Waiting is sent once",
     "proposals/recovery/recover.ts",
     "    void quorumCall(ctx, {\n      to: round.voters,",
@@ -251,7 +223,6 @@ export const section7: readonly Mutant[] = [
     "T07",
   ),
   mutant(
-    7,
     "submit takes a slot that a recovery reached",
     "protocol/acceptor-own.ts",
     '(before.epoch === replica.epoch && before.phase === "initial" && before.ballot.counter === 0)',

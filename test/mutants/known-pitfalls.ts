@@ -1,18 +1,16 @@
 import { FOUND, type Mutant, mutant, testRef } from "./mutant.ts";
 
-/** Section 10: bugs that broke earlier systems of this kind. */
-export const section10: readonly Mutant[] = [
+/** Bugs that broke earlier systems of this kind. */
+export const knownPitfalls: readonly Mutant[] = [
   mutant(
-    10,
     "nobody disagreed is the fast path",
     "protocol/owner.ts",
     'if (oks.size < thresholds.slow) return { kind: "wait" };',
     'if (agreed === oks.size) return { kind: "fast" };',
     "E1",
   ),
-  mutant(10, "no command depends on another", "protocol/conflict-index.ts", FOUND, "conflicts: []", "E2"),
+  mutant("no command depends on another", "protocol/conflict-index.ts", FOUND, "conflicts: []", "E2"),
   mutant(
-    10,
     "executed in the order of commits",
     "protocol/execution.ts",
     "  return walk(graph, root);",
@@ -20,7 +18,6 @@ export const section10: readonly Mutant[] = [
     "E2",
   ),
   mutant(
-    10,
     "the receiver's own epoch is checked",
     "protocol/acceptor.ts",
     "  if (epoch < replica.epoch) {",
@@ -28,16 +25,14 @@ export const section10: readonly Mutant[] = [
     "protocol/acceptor-epoch",
   ),
   mutant(
-    10,
     "a recovery does not count itself",
     "protocol/recovery.ts",
     "if (replies.size < thresholds.slow)",
     "if (replies.size - 1 < thresholds.slow)",
     "T03",
   ),
-  mutant(10, "recovery is never called", "proposals/recovery/sweep.ts", "    void recoverer.recover(id);", "", "T15"),
+  mutant("recovery is never called", "proposals/recovery/sweep.ts", "    void recoverer.recover(id);", "", "T15"),
   mutant(
-    10,
     "an undecided proposal restarts in another slot",
     "proposals/execution/outcome.ts",
     "await ctx.waiters.wait(id, left);",
@@ -45,7 +40,6 @@ export const section10: readonly Mutant[] = [
     "T11",
   ),
   mutant(
-    10,
     "success is reported although another value was committed",
     "proposals/core/proposal-outcome.ts",
     'if (record.value === "nop") return { kind: "nop" };',
@@ -53,7 +47,6 @@ export const section10: readonly Mutant[] = [
     "T11",
   ),
   mutant(
-    10,
     "a late commit changes what is committed",
     "protocol/instance.ts",
     '  if (known?.phase === "committed") {',
@@ -61,7 +54,6 @@ export const section10: readonly Mutant[] = [
     "protocol/acceptor",
   ),
   mutant(
-    10,
     "a promise is lowered",
     "protocol/acceptor.ts",
     "if (order > 0) return { reply: recoverOk",
@@ -69,7 +61,6 @@ export const section10: readonly Mutant[] = [
     "T05",
   ),
   mutant(
-    10,
     "the odd formula for even sizes",
     "protocol/quorum.ts",
     "return { n, f, e, slow: n - f, fast: n - e };",
@@ -77,7 +68,6 @@ export const section10: readonly Mutant[] = [
     "protocol/sets",
   ),
   mutant(
-    10,
     "a snapshot omits the changes made during its transfer",
     "proposals/membership/learn.ts",
     "const writes = page.changes.flatMap((change) => change.writes);",
@@ -85,15 +75,13 @@ export const section10: readonly Mutant[] = [
     "S2",
   ),
   mutant(
-    10,
     "a snapshot transfer is completed twice",
     "proposals/membership/learn.ts",
-    'if (tx.get("slots", "")?.epoch !== stored)',
-    'if (tx.get("slots", "")?.epoch === 0)',
+    "if (getTransfer(tx)?.pages !== stored)",
+    "if (getTransfer(tx)?.pages === 0)",
     "proposals/discarded-snapshots",
   ),
   mutant(
-    10,
     "a snapshot transfer resumes at the position of another one",
     "proposals/membership/learn.ts",
     "return transfer?.copy === cursor.copy && transfer.upTo > after ? transfer.upTo : after;",
@@ -101,7 +89,6 @@ export const section10: readonly Mutant[] = [
     "proposals/learning",
   ),
   mutant(
-    10,
     "a snapshot is not verified",
     "proposals/membership/learn.ts",
     "if (lacking === null) return null;",
@@ -109,7 +96,6 @@ export const section10: readonly Mutant[] = [
     "proposals/epoch-ends: 3b",
   ),
   mutant(
-    10,
     "a joining replica is not verified",
     "proposals/membership/epoch-change.ts",
     'if (comparison.kind === "differs") {',
@@ -117,7 +103,6 @@ export const section10: readonly Mutant[] = [
     "proposals/epoch-ends: 10b",
   ),
   mutant(
-    10,
     "a joining replica votes with an empty database",
     "proposals/membership/learn.ts",
     'return { cursor: encode({ copy: transferId, stage: "records", position, after: "", pages: 0 }), copied: 0, done: false };',
@@ -126,7 +111,6 @@ export const section10: readonly Mutant[] = [
   ),
   {
     name: "a commit is sent once and never repaired",
-    section: 10,
     edits: [
       { file: "proposals/execution/commit-everywhere.ts", from: "attempt < ctx.limits.commitAttempts", to: "attempt < 1" },
       {
@@ -138,7 +122,6 @@ export const section10: readonly Mutant[] = [
     tests: [testRef("T27")],
   },
   mutant(
-    10,
     "an optimistic read trusts the first voter that lacks the key",
     "proposals/read/read.ts",
     "return absent === others.length ? local : null;",
@@ -146,7 +129,6 @@ export const section10: readonly Mutant[] = [
     "proposals/guards",
   ),
   mutant(
-    10,
     "a first write waits for an unreachable voter",
     "protocol/owner.ts",
     "if (fastPossible && outstanding > 0 && !fastTimedOut)",
@@ -155,7 +137,6 @@ export const section10: readonly Mutant[] = [
     "protocol/owner",
   ),
   mutant(
-    10,
     "the same message twice is an error",
     "protocol/acceptor.ts",
     'return same ? replyOnly({ kind: "preAcceptOk", id, deps: record.deps }) : nack(record);',
@@ -163,7 +144,6 @@ export const section10: readonly Mutant[] = [
     "T13",
   ),
   mutant(
-    10,
     "a reply uses another wire version",
     "server/peers/port.ts",
     "encodeReply(version, await",
@@ -171,7 +151,6 @@ export const section10: readonly Mutant[] = [
     "server/peer-versions",
   ),
   mutant(
-    10,
     "another config overwrites one that was chosen",
     "protocol/cluster.ts",
     "  return best?.link ?? own;",
@@ -180,7 +159,6 @@ export const section10: readonly Mutant[] = [
     "protocol/close",
   ),
   mutant(
-    10,
     "a cycle is executed piece by piece",
     "proposals/execution/execute.ts",
     "firstComponents(tx, plan.components, ctx.limits);",
@@ -188,7 +166,6 @@ export const section10: readonly Mutant[] = [
     "T31",
   ),
   mutant(
-    10,
     "a voter's deps are used in place of the owner's",
     "protocol/execution.ts",
     "const deps = isCommitted ? record.deps : record.initDeps;",
@@ -197,7 +174,6 @@ export const section10: readonly Mutant[] = [
     "protocol/execution-order",
   ),
   mutant(
-    10,
     "the earlier of two is not waited for either",
     "protocol/execution.ts",
     "return earlierFirst(node, { id, value: payload }) < 0 && includesId",
@@ -205,7 +181,6 @@ export const section10: readonly Mutant[] = [
     "protocol/execution",
   ),
   mutant(
-    10,
     "a later one that does not know of it is not waited for",
     "protocol/execution.ts",
     "< 0 && includesId(deps.explicit, node.id);",
@@ -213,7 +188,6 @@ export const section10: readonly Mutant[] = [
     "protocol/execution-order",
   ),
   mutant(
-    10,
     "a transaction counts by its first key",
     "protocol/conflict.ts",
     "for (const inner of command.commands) touch",
@@ -222,7 +196,6 @@ export const section10: readonly Mutant[] = [
     "protocol/conflict",
   ),
   mutant(
-    10,
     "a learner is sent no commits",
     "proposals/core/context.ts",
     "  for (const { id } of known?.members ?? []) ids.add(id);\n",
@@ -230,7 +203,6 @@ export const section10: readonly Mutant[] = [
     "S2",
   ),
   mutant(
-    10,
     "the coordinator is handed over to an unreachable datacenter",
     "workflows/plan.ts",
     "return reachable[0] ?? staying[0] ?? null;",
@@ -238,7 +210,6 @@ export const section10: readonly Mutant[] = [
     "workflows/plan",
   ),
   mutant(
-    10,
     "an aborted join is never retried",
     "workflows/plan.ts",
     "const members = view.members.members.filter((m) => !m.leaving);",

@@ -1,17 +1,17 @@
 /**
- * The habits of etcdctl and consul users. A command with the same meaning in Epoxy is translated and runs. For any other, the error names
+ * The commands of etcdctl and consul. A command with the same meaning in Epoxy is translated and runs. For any other, the error names
  * the equivalent, because a guess could write the wrong data.
  */
 import type { Command } from "commander";
 import { UsageError } from "./exit.ts";
 
 /** The first match counts. `instead` is the advice for a command that is not translated. */
-type Habit = { readonly words: string; readonly runs: string } | { readonly words: string; readonly instead: string };
+type ForeignCommand = { readonly words: string; readonly runs: string } | { readonly words: string; readonly instead: string };
 
 const ACCESS = "Epoxy has no users or roles. Tokens are in the servers' settings, and are given with --token-file or EPOXY_TOKEN";
 const NO_HISTORY = "Epoxy keeps no history of values. `epoxy members purge-tombstones` explains how to purge tombstones";
 
-const HABITS: readonly Habit[] = [
+const FOREIGN_COMMANDS: readonly ForeignCommand[] = [
   { words: "member update", instead: "edit the output of `epoxy members --json`, and give it to `epoxy members set FILE`" },
   { words: "member promote", instead: "a datacenter that is added without --learner becomes a voter once it has received a snapshot" },
   { words: "member", runs: "members" },
@@ -71,14 +71,14 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Translates an etcdctl or consul command. Epoxy's own commands are returned unchanged. @throws UsageError with the equivalent */
-export function translateHabit(program: Command, args: readonly string[]): readonly string[] {
+export function translateForeignCommand(program: Command, args: readonly string[]): readonly string[] {
   let at = 0;
   while (args[at]?.startsWith("-")) at += program.options.some(({ long, required }) => required && long === args[at]) ? 2 : 1;
-  const habit = HABITS.find(({ words }) => words.split(" ").every((word, i) => args[at + i] === word));
-  if (habit === undefined) return args;
-  if ("instead" in habit) throw new UsageError(`there is no command "${habit.words}" in this form: ${habit.instead}`);
-  const rest = args.slice(at + habit.words.split(" ").length);
-  return [...args.slice(0, at), ...habit.runs.split(" "), ...(args[at] === "kv" ? fromConsul(habit.runs, rest) : rest)];
+  const foreign = FOREIGN_COMMANDS.find(({ words }) => words.split(" ").every((word, i) => args[at + i] === word));
+  if (foreign === undefined) return args;
+  if ("instead" in foreign) throw new UsageError(`there is no command "${foreign.words}" in this form: ${foreign.instead}`);
+  const rest = args.slice(at + foreign.words.split(" ").length);
+  return [...args.slice(0, at), ...foreign.runs.split(" "), ...(args[at] === "kv" ? fromConsul(foreign.runs, rest) : rest)];
 }
 
 function fromConsul(command: string, args: readonly string[]): readonly string[] {
