@@ -25,7 +25,7 @@ export type TransferResult = TransferPosition & {
   readonly problem?: string;
 };
 
-export function createLearningActivities({ replica }: ActivityDeps) {
+export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
   return {
     /** Gives the joining replica its identity, and starts the snapshot transfer in its own Temporal. Idempotent by learnId. */
     async beginLearning(input: {
@@ -37,6 +37,7 @@ export function createLearningActivities({ replica }: ActivityDeps) {
       return activity(async () => {
         const request = { ...input, id: replicaId(input.id), sources: input.sources.map(replicaId) };
         await registerCurrentStorage(replica, request);
+        failpoint?.("asked to learn");
         await replica.requestLearning(request);
       });
     },
@@ -65,6 +66,7 @@ export function createLearningActivities({ replica }: ActivityDeps) {
           heartbeat(at);
           context.cancellationSignal.throwIfAborted();
           try {
+            failpoint?.("a page is asked for");
             const page = await replica.learnPage({ source: replicaId(at.source), cursor: at.cursor });
             at = { source: at.source, cursor: page.cursor, copied: at.copied + page.copied };
             [failed, failingSinceMs] = [0, null];
@@ -121,6 +123,7 @@ export function createLearningActivities({ replica }: ActivityDeps) {
 
     /** Reports to the coordinator's datacenter that this replica has caught up. Idempotent by learnId. */
     async reportStatus(input: { readonly learnId: string }): Promise<void> {
+      failpoint?.("learned, not reported");
       return activity(() => replica.reportStatus(input));
     },
   };

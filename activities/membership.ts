@@ -65,7 +65,7 @@ export async function registerCurrentStorage(
   throw refused(`the data of replica ${id} has been replaced`, stepRefusals.notCoordinator);
 }
 
-export function createMembershipActivities({ replica, log }: ActivityDeps) {
+export function createMembershipActivities({ replica, log, failpoint }: ActivityDeps) {
   const change = (apply: (members: Members) => Members | null) => changeAs(replica, apply);
 
   /** Whether the member may have made promises. If so, its id is bound to its storage for good, because other storage lacks them. */
@@ -86,6 +86,7 @@ export function createMembershipActivities({ replica, log }: ActivityDeps) {
       readonly id: number | null;
     }): Promise<{ readonly incarnation: string; readonly build: string }> {
       return activity(async () => {
+        failpoint?.("health check begun");
         const found = await checkHealth(replica, input.peerUrl);
         const { clusterId, members } = replica.report();
         if (found.clusterId !== "" && found.clusterId !== clusterId)
@@ -124,6 +125,7 @@ export function createMembershipActivities({ replica, log }: ActivityDeps) {
         });
         const member = view.members.members.find(isThisMember);
         assert(member !== undefined, "an admitted member is in the members key");
+        failpoint?.("admitted, not reported");
         about(log, { peer: member.id }).info({ datacenter: member.name }, "a replica was admitted");
         return { id: member.id, view };
       });
@@ -170,6 +172,7 @@ export function createMembershipActivities({ replica, log }: ActivityDeps) {
           if (change.kind === "refused") throw refused(change.message);
           return change.members;
         });
+        failpoint?.("dropped, not reported");
         about(log, { peer: replicaId(input.id) }).info({}, "a replica was dropped");
         return view;
       });

@@ -13,7 +13,7 @@ const CHANGE_TIMEOUT_MS = 20_000;
 /** The changed cluster. `stepsMs` has the milliseconds that each step took in this process. It is absent if nothing was changed. */
 export type VotersChanged = ClusterView & { readonly stepsMs?: Readonly<Record<string, number>> };
 
-export function createVoterActivities({ replica, log }: ActivityDeps) {
+export function createVoterActivities({ replica, log, failpoint }: ActivityDeps) {
   return {
     /**
      * Freezes, closes, drains and activates, without a call to Temporal between these steps. The old voters decide the result, so the
@@ -23,6 +23,7 @@ export function createVoterActivities({ replica, log }: ActivityDeps) {
     async changeVoters(input: { readonly epoch: number; readonly voters: readonly number[] }): Promise<VotersChanged> {
       return activity(async (heartbeat) => {
         heartbeat({ phase: "freezing" });
+        failpoint?.("change of voters begun");
         const members = await replica.changeMembers(() => null, CHANGE_TIMEOUT_MS);
         const before = await viewOf(replica, members);
         // A replica may be removed while an epoch with its vote is being decided. It is no member then, so no request can make it leave.
@@ -41,6 +42,7 @@ export function createVoterActivities({ replica, log }: ActivityDeps) {
         };
         try {
           const epoch = await replica.changeVoters(wanted, options);
+          failpoint?.("live, not reported");
           about(log, { epoch }).info({ voters: wanted, stepsMs: watch.next(null) }, "the voters were changed");
         } catch (error) {
           // Not retried with the same voters: other replicas may become ready in the meantime, with which the change is possible.

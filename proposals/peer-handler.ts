@@ -234,6 +234,7 @@ type AcceptorStep = {
 /** Runs a step of the acceptor. A commit is also executed in the same transaction, if possible. */
 export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Promise<AcceptorReply> {
   const executeIt = executeInFewRuns(ctx, request.id);
+  ctx.failpoint?.(`${request.kind} received`);
   const { reply, commits, executed, implied } = await ctx.store.transact((tx): AcceptorStep => {
     if ("payload" in request) tx.need(() => touchedBy(request.id, request.payload));
     else if ("value" in request) tx.need(() => touchedBy(request.id, request.value));
@@ -247,6 +248,7 @@ export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Pr
       implied: impliedCommit(tx, request, step.reply, ctx.limits),
     };
   });
+  ctx.failpoint?.(`${request.kind} written`);
   // The sender of a commit does not wait for what follows it.
   if (commits) void followCommit(ctx, request.id, executed);
   if (implied !== null) void commitAccepted(ctx, implied);

@@ -209,6 +209,9 @@ export type StorePermissions = {
   peerLeaseProblem(timeoutMs: number): Promise<string | null>;
 };
 
+/** Called at named steps, at which a fault campaign crashes the process. */
+export type Failpoint = (name: string) => void;
+
 export type Ports = {
   readonly limits: Limits;
   readonly formats: Formats;
@@ -221,6 +224,8 @@ export type Ports = {
   readonly workflows: Workflows;
   readonly log: Logger;
   readonly meter: Meter;
+  /** Undefined in production, where `failpoint?.(name)` does not even evaluate the name. */
+  readonly failpoint?: Failpoint | undefined;
 };
 
 /** A peer did not reply in time. It may have processed the request. */

@@ -24,6 +24,7 @@ import { databaseOf, printableStoreUrl } from "./settings/store.ts";
 import { openStore } from "./store/open.ts";
 import { createPermissions, type Permissions, repeatCheck } from "./store/permissions.ts";
 import { createSafetyCheck, keepChecking, type SafetyCheck } from "./store/safety-check.ts";
+import { failpoint } from "./telemetry/failpoint.ts";
 import { createLogger } from "./telemetry/log.ts";
 import { addStoreGauges, createMetrics, type Metrics } from "./telemetry/metrics.ts";
 import { createTemporal, type Temporal } from "./temporal/client.ts";
@@ -117,7 +118,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const temporal = createTemporal({ settings: temporalSettings(settings, liveSettings.temporalApiKey), self, clusterId, ownTerm, log });
   const workflows: Workflows = temporal.workflows;
   replica = createReplica(
-    { limits, formats, store, permissions, peers, clock: systemClock, random: systemRandom, workflows, log, meter },
+    { limits, formats, store, permissions, peers, clock: systemClock, random: systemRandom, workflows, log, meter, failpoint },
     {
       build,
       // Containers may share the name of their machine, and each has a process 1.

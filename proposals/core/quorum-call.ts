@@ -122,6 +122,7 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
   const cancelDeadline = ctx.clock.after(input.timeoutMs, stop);
   ctx.stop.signal.addEventListener("abort", stop);
   for (const to of input.to) void sendWithRetries(to);
+  ctx.failpoint?.(`${request.kind} sent`);
   return { result, replies, stop };
 }
 

@@ -63,8 +63,10 @@ async function commitHere(
   transaction.catch((error: unknown) => ctx.unexecuted.recordFailure([at.id], error));
   const { reply, executed } = await transaction;
   if (reply.kind !== "committed") return;
+  ctx.failpoint?.("commit written, not sent");
   ctx.meter.count("epoxy_commits_total", { path: reply.value === "nop" ? "nop" : path });
   ctx.inFlight.observeLatency(at.id, "epoxy_commit_seconds", { path });
   broadcast(reply);
+  ctx.failpoint?.("commit sent");
   await afterCommit(ctx, [[at.id, executed]]);
 }

@@ -168,6 +168,7 @@ export async function afterCommit(ctx: Context, results: readonly (readonly [Ins
 
 /** Applies the results to in-memory state and wakes the waiting clients. @returns the instances that are now unblocked */
 function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
+  ctx.failpoint?.("executed, not recorded");
   const next: InstanceId[] = [];
   for (const [root, result] of results) {
     if (result.kind === "blocked") {

@@ -115,6 +115,7 @@ async function enterNextEpoch(ctx: Context, parts: Dependencies, { epoch, self }
     const digest = digestText(await ctx.store.digest());
     const copiedIn = ends?.copiedIn ?? 0;
     if (digestCall !== null && !(await mayEnter(ctx, parts, { epoch, copiedIn, digest, digestCall }))) return false;
+    ctx.failpoint?.("after drain");
     const reply = await ctx.store.transact((tx): ActivateReply => {
       if (!isStillIn(tx, epoch)) return { kind: "notReady", ids: [] };
       const activated = applyStep(tx, activate(tx));
@@ -124,6 +125,7 @@ async function enterNextEpoch(ctx: Context, parts: Dependencies, { epoch, self }
     await loadIdentity(ctx);
     await refreshProgress(ctx);
     if (reply.kind !== "activated") return true;
+    ctx.failpoint?.("after activate");
     about(ctx.log, { epoch: reply.epoch }).info({ drainedMs: Math.round(ctx.clock.monotonicMs() - sinceMs) }, "activated");
     if (isAtEnd) void compareWithVoters(ctx, epoch, digest).catch(ctx.fatal);
     return true;
@@ -142,6 +144,7 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
   let missing = "";
   let sinceMs = 0;
   while (!ctx.stop.signal.aborted) {
+    ctx.failpoint?.("before drain");
     await commitNopsOutsideK(ctx);
     const state = await ctx.store.transact((tx) => (isStillIn(tx, epoch) ? canActivate(tx, ctx.identity.chain) : null));
     if (state === null) return false;

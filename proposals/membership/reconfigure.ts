@@ -182,14 +182,17 @@ export async function closeEpoch(
   // A replica that does not vote has no ballot to close the epoch with, so it must not freeze it.
   if (!isVoter(ctx.identity.chain, epoch, self)) throw new EpoxyError("notReady", `this replica does not vote in epoch ${epoch}`);
   onPhase("freezing");
+  ctx.failpoint?.("before freeze");
   const settled = await freezeQuorum(ctx, epoch, deadlineMs);
   if (settled === null) return; // another driver has closed it meanwhile
+  ctx.failpoint?.("after freeze");
   onPhase("closing");
   const previous = linkOf(ctx.identity.chain, epoch) as ChainLink;
   const members = ctx.identity.members ?? previous.members;
   const own = makeLink({ previous, voters, settled: mergeSettled([previous.settled, settled]), members, format }, sha256);
   const decided = await decide(ctx, epoch, own, deadlineMs);
   if (decided === null) return;
+  ctx.failpoint?.("after close");
   await learnChain(ctx, [decided]);
 }
 

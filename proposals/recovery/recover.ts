@@ -92,6 +92,7 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<
   }
   if (started.kind !== "started") return;
   ctx.meter.count("epoxy_recoveries_total");
+  ctx.failpoint?.("recovery begun");
   const { voters, need } = votersOf(ctx, started.epoch);
   const round: Round = {
     id,
@@ -160,6 +161,7 @@ async function accept(ctx: Context, round: Round, { value, deps }: Proposal): Pr
       return decidedOrLost(replies);
     },
   });
+  ctx.failpoint?.("recovery accepted");
   return ended ?? { kind: "aborted", above: null };
 }
 

@@ -102,8 +102,10 @@ async function preAccept(ctx: Context, own: Submitted): Promise<Conclusion | nul
 }
 
 async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void> {
+  ctx.failpoint?.("slow path concluded");
   const accepted = await transactWithRetry(ctx, (tx) => applyStep(tx, selfAccept(tx, { id: own.id, deps })));
   if (accepted.kind === "lost") return;
+  ctx.failpoint?.("accepted by its owner");
   const { voters, need } = votersOf(ctx, own.epoch);
   const ballot = ownerBallot(own.epoch, own.id);
   const self = ctx.identity.replica?.self as ReplicaId;
@@ -122,7 +124,10 @@ async function slowPath(ctx: Context, own: Submitted, deps: Deps): Promise<void>
     timeoutMs: fixedLimits.timeoutMaxMs,
     conclude,
   });
-  if (result?.kind === "slow") await commitValue(ctx, own, own.payload, deps, "slow");
+  if (result?.kind === "slow") {
+    ctx.failpoint?.("accept quorum reached");
+    await commitValue(ctx, own, own.payload, deps, "slow");
+  }
   if (result?.kind !== "known") return;
   // A voter that has committed by step 24a replies to a retry with this owner's own proposal. No recovery took place then.
   await commitReported(ctx, own, result.value, result.deps, sameDeps(result.deps, deps) ? "slow" : "recovered");

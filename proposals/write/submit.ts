@@ -77,6 +77,7 @@ export async function submitBatch(
         owner.slots.markUsed(reply.slot);
         owner.backpressure.submitted(reply.deps);
         const { id, epoch } = reply.slot;
+        ctx.failpoint?.("submitted");
         return { own: { id, epoch, payload: reply.payload, deps: reply.deps }, requests: reply.chosen, others: reply.others };
       }
       case "heldBack":

@@ -8,6 +8,7 @@ import type { Logger } from "../../proposals/ports.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { taskQueueName } from "../../workflows/messages.ts";
 import { systemClock } from "../clock.ts";
+import { failpoint } from "../telemetry/failpoint.ts";
 import { connectionSettings, currentApiKey, RECONNECT, type TemporalSettings } from "./connection.ts";
 import { registerSearchAttributes } from "./search-attributes.ts";
 import { workflowBundle } from "./workflow-bundle.ts";
@@ -84,7 +85,7 @@ async function work({ settings, replica, log, shutdownGraceMs = 5_000 }: WorkerD
       namespace,
       taskQueue,
       workflowBundle: bundle,
-      activities: createActivities({ replica, log }),
+      activities: createActivities({ replica, log, failpoint }),
       shutdownGraceTime: shutdownGraceMs,
       shutdownForceTime: shutdownGraceMs + 5_000,
       maxCachedWorkflows: 200,

@@ -10,7 +10,6 @@ import { type Api, apiAt, eventually } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { compileSynced } from "./disk/synced.ts";
-import { buildWithFailpoints } from "./failpoints/build.ts";
 import { createLinks, type Links } from "./proxy.ts";
 import { type StoreKind, type Stores, startStores } from "./stores.ts";
 
@@ -87,7 +86,6 @@ export async function startTortureCluster(datacenters: number, options: Options 
   const { signed = false, servers = 1 } = options;
   const folder = mkdtempSync(join(dataRoot, "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
-  const epoxy = buildWithFailpoints(failpoints);
   const stores = await startStores(options.stores ?? [], failpoints);
   process.env["EPOXY_TEST_FAILPOINTS"] = failpoints;
   const buildsFile = join(failpoints, "builds");
@@ -113,10 +111,7 @@ export async function startTortureCluster(datacenters: number, options: Options 
   for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
   let local: LocalCluster;
   try {
-    local = await startCluster(
-      { ...size, data: folder, restart: false, relayed: true, epoxy },
-      { onDied: (death) => void died.push(death) },
-    );
+    local = await startCluster({ ...size, data: folder, restart: false, relayed: true }, { onDied: (death) => void died.push(death) });
   } catch (error) {
     await links.close();
     await stores.stop();

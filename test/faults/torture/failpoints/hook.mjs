@@ -1,6 +1,6 @@
 // Loaded by `node --import` before each process of a campaign. A server crashes, as by kill -9, at the step named in the file
-// $EPOXY_TEST_FAILPOINTS/NAME.server, and a worker at that of NAME.worker. If the second line has a pid, it kills that process instead. The
-// shipped code has no failpoints: build.ts inserts them.
+// $EPOXY_TEST_FAILPOINTS/NAME.server, and a worker at that of NAME.worker. If the second line has a pid, it kills that process instead.
+import { subscribe } from "node:diagnostics_channel";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { textOf } from "./text-of.mjs";
@@ -10,12 +10,14 @@ const part = ["server", "worker"].find((each) => process.argv.includes(each));
 if (at >= 0 && part !== undefined) {
   const file = join(process.env.EPOXY_TEST_FAILPOINTS, `${process.argv[at + 1]}.${part}`);
   let armed = null;
-  globalThis.epoxyFailpoint = (step) => {
+  const fire = (step) => {
     if (step !== armed?.step) return;
     rmSync(file, { force: true });
     process.kill(armed.pid, "SIGKILL");
     armed = null;
   };
+  // A message leaves only after the pending callbacks have run.
+  subscribe("epoxy:failpoint", (step) => (/^\w+ sent$/.test(step) ? setTimeout(fire, 1, step) : fire(step)));
   const poll = () => {
     const [step, pid = process.pid] = textOf(file).split("\n");
     armed = step === "" ? null : { step, pid: Number(pid) };

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
 import { lacksCompiler, newestLog } from "../disk/synced.ts";
-import { steps } from "../failpoints/steps.mjs";
+import { steps } from "../failpoints/steps.ts";
 import { down, inTurn, powerLoss, readyAgain, redisFolder, restartAll, some } from "../faults.ts";
 
 export const cases: readonly TortureCase[] = [

@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../../support/api.ts";
 import type { Run, TortureCase } from "../case.ts";
-import { driverSteps, memberSteps } from "../failpoints/steps.mjs";
+import { driverSteps, memberSteps } from "../failpoints/steps.ts";
 import {
   added,
   another,
