@@ -1,3 +1,10 @@
+/**
+ * The records on which this process runs its steps. A loaded record enters as confirmed. A write enters as unconfirmed, before it is sent,
+ * and group-commit.ts later confirms it or rolls it back.
+ *
+ * Nothing tells the cache about the writes of other processes, so any entry may be stale. That costs a step only a rerun, because the
+ * backend validates its tags. Unconfirmed entries are never evicted for space, and code outside a step must skip them (`lastConfirmed`).
+ */
 import { type ByRecord, getFrom, setIn } from "../../protocol/by-record.ts";
 import type { Command, EntryOutcome, Expectation, InstanceRecord, RecordKind, Records } from "../../protocol/types.ts";
 

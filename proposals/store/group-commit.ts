@@ -1,3 +1,11 @@
+/**
+ * Group commit: sends this process's attempts to the backend, many per batch, so that they share an fsync. An attempt's writes are cached
+ * at once. It is then held back if it may wait, queued, and sent. Its outcome either confirms the cached writes, or rolls them back
+ * together with those that built on them.
+ *
+ * Attempts are sent in the order in which their steps ran, since each may have read the writes of earlier ones. An attempt is handed to the
+ * backend at most once, and only in the session in which it was made. Resolving a lost reply is up to the backend.
+ */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import type { Attempt } from "./attempt.ts";
@@ -52,7 +60,6 @@ export type Committer = {
   stats(): { readonly transactions: number; readonly batches: number };
 };
 
-/** Group commit: sends attempts in order, many per batch, with a few batches pipelined. Rolls back the cache when an attempt fails. */
 export function createCommitter({
   backend,
   cache,

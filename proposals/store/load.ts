@@ -1,3 +1,7 @@
+/**
+ * Loads records into the cache on a miss. The loads of one tick are batched, and a record has at most one load in flight, which all callers
+ * share. A loaded record never replaces a cached one, which may be a newer write of this process.
+ */
 import type { RecordKind } from "../../protocol/types.ts";
 import type { RecordRef } from "../ports.ts";
 import type { Backend } from "./backend.ts";
@@ -20,7 +24,6 @@ export type Loader = {
   count(): number;
 };
 
-/** Loads records on a cache miss. Loads in the same tick are batched and deduplicated. */
 export function createLoader({
   backend,
   codec,

@@ -1,4 +1,8 @@
-/** Keeps a session open: when one ends, the link starts the next. */
+/**
+ * Keeps a session open: when one ends, the link reconnects with backoff. There is at most one session at a time, and calls fail with
+ * `notReady` while there is none. `history` outlives the sessions, so that each new one can check that the database still has what it
+ * acknowledged. The link stops for good when it is closed, or finds that this process was restored from a snapshot.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import type { Limits } from "../../../protocol/limits.ts";

@@ -1,8 +1,13 @@
--- Checks and applies one batch of optimistic transactions, in order.
+-- Commits one batch of optimistic transactions (../README.md). A resent batch gets its stored reply. Otherwise each transaction in turn
+-- has its tags validated, yields to another process's claim, and is applied. The digest, the counter and the reply are stored last.
+--
+-- scripts.ts prepends `call`, `dropFromLeaves`, the limits in upper case, and all key names that do not come from KEYS.
+--
 -- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
--- ARGV: the batch, as pack.ts describes it
+-- ARGV: one flat list, built by pack.ts and encoded by values.ts. Six values describe the batch. Then each transaction has a header of 19
+-- values, followed by its lists. The header has the ends of the 13 lists, the flags `writes` and `claims`, and the digest delta in 4 parts.
 -- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
--- was applied. A batch that is sent again is not applied again: the script returns its original reply.
+-- was applied. The position after its last check means that it yielded to a claim.
 --
 -- Redis runs this whole file for each batch. A table or a closure costs about 1,000 instructions, a conversion between a number and a
 -- string up to 3,500, and a command 4,000 or more. So the lists are ranges of one table, and the functions capture no locals.
