@@ -119,8 +119,8 @@ try {
   isHeld = false;
   await renewing;
   const diedMs = performance.now();
-  const boundMs = ttlMs + 5_000 + count;
-  const dying = phase(cluster, "all holders have died", Math.ceil(boundMs / 1_000));
+  const expiryPhaseMs = ttlMs + 5_000 + count;
+  const dying = phase(cluster, "all holders have died", Math.ceil(expiryPhaseMs / 1_000));
   const gone = await Promise.all(
     cluster.apis.map(async (api) => {
       const connection = await openRawClient(api);
@@ -130,7 +130,7 @@ try {
     }),
   );
   const died = await dying;
-  console.log(`all keys are gone after ${Math.max(...gone)} ms, of ${boundMs} allowed`);
+  console.log(`all keys are gone after ${Math.max(...gone)} ms`);
   if (held.coresEach !== null && without.coresEach !== null)
     console.log(`the leases cost ${(held.coresEach - without.coresEach).toFixed(3)} cores a datacenter`);
   console.log(`p99 of other writes: ${without.writes.p99Ms}, ${held.writes.p99Ms}, ${died.writes.p99Ms} ms`);

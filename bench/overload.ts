@@ -51,9 +51,11 @@ type Window = {
 };
 type Phase = { readonly seconds: number; readonly windows: readonly Window[]; readonly retryAfter: number; readonly rssMiBMax: number };
 
-const header = `# Twice as much as it can do
+const header = `# Overload
 
-\`npm run bench -- overload --report FILE\` on three datacenters of one machine, whose two cores the load shares. The peak is that of closed loops; then requests come by the clock, whatever becomes of those before them: at half the peak, at twice the peak, at half again. Goodput: proposals answered 200 a second. Refused: 429 or 503 with Retry-After, nothing was proposed; held back: by the load itself, as epoxy/client does (\`--throttled\`). Not sent: no connection of ${connectionsMax} was free in the client. Normal again: seconds from the end of the overload until two seconds in a row refuse nothing and their p50 is at most twice that of before.
+Each row is one run of \`npm run bench -- overload --report FILE\`, with three datacenters and the load on one machine. Closed-loop clients measure the peak. An open-loop load then runs at half the peak, above the peak, and at half again.
+
+Goodput counts responses with status 200. A refused request got 429 or 503, and one that was held back was dropped by the client-side throttle (\`--throttled\`). A request is not sent if all ${connectionsMax} connections are busy. The cluster is normal again once it refuses nothing for two seconds, with a p50 of at most twice that before the overload.
 
 | date | commit | commands each | peak/s | asked/s | goodput/s | refused | unknown | not sent | p50 / p99 ms at half | p50 / p99 ms over | p99 ms of a refusal | largest RSS of a server, MiB: before / over / after | normal again, s |
 | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |

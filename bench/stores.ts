@@ -2,7 +2,7 @@
  * `npm run bench -- stores`: the latency of one client's write and the throughput of 64 clients, with a cluster on this machine for each
  * store. Clients write new 24-byte keys with 256-byte values. After a warm-up the clusters take turns, and the others are paused.
  *   --citus URL      also measure this Citus. Each datacenter gets a schema of its own there, which is dropped at the end
- *   --external URL   the same for any other database with PostgreSQL's protocol, which has no target
+ *   --external URL   the same for any other database with PostgreSQL's protocol
  *   --datacenters N  of each cluster; default 3           --warmup-seconds N   for each cluster; default 30
  *   --rounds N       default 5                            --seconds N          of each measurement; default 4
  *   --port N         the first of some hundred; default 18100
@@ -16,21 +16,13 @@ import { UsageError } from "../cli/exit.ts";
 import { table } from "../cli/output.ts";
 import { isPostgresUrl } from "../proposals/store/postgres/url.ts";
 import { readOptions } from "../scripts/options.mjs";
-import {
-  describeHardware,
-  describeLoadAverage,
-  formatDatacenters,
-  formatNumber,
-  formatSpread,
-  formatVerdict,
-  type Target,
-} from "./paired/report.ts";
-import { inTurn, median, ratios, runClosedLoop } from "./paired/rounds.ts";
+import { describeHardware, describeLoadAverage, formatDatacenters, formatNumber, formatSpread } from "./paired/report.ts";
+import { inTurn, ratios, runClosedLoop } from "./paired/rounds.ts";
 import { runBenchmark, type Scope, withScope } from "./paired/run.ts";
 import { type PausedCluster, type StoreChoice, startPausedCluster } from "./stores/paused-cluster.ts";
 
 type Figure = "p50Ms" | "perSecond";
-type Candidate = { readonly name: string; readonly store: StoreChoice; readonly targets: Partial<Record<Figure, Target>> };
+type Candidate = { readonly name: string; readonly store: StoreChoice };
 /** Has one value of each figure for each round. */
 type Results = Candidate & Record<Figure, number[]> & { readonly cluster: PausedCluster };
 
@@ -54,13 +46,11 @@ const figures = [
 
 /** Redis is first, as the baseline. */
 function candidatesOf({ citus, external }: typeof options): Candidate[] {
-  const atLeast = (ratio: number): Target => ({ bound: "at least", ratio });
-  const postgresTargets = { p50Ms: { bound: "at most", ratio: 1.6 }, perSecond: atLeast(0.6) } as const;
   return [
-    { name: "Redis", store: "redis", targets: {} },
-    { name: "PostgreSQL", store: "postgres", targets: postgresTargets },
-    ...(citus === undefined ? [] : [{ name: "Citus", store: externalAt("--citus", citus), targets: { perSecond: atLeast(0.25) } }]),
-    ...(external === undefined ? [] : [{ name: "external", store: externalAt("--external", external), targets: {} }]),
+    { name: "Redis", store: "redis" },
+    { name: "PostgreSQL", store: "postgres" },
+    ...(citus === undefined ? [] : [{ name: "Citus", store: externalAt("--citus", citus) }]),
+    ...(external === undefined ? [] : [{ name: "external", store: externalAt("--external", external) }]),
   ];
 }
 
@@ -80,11 +70,10 @@ function summaryOf(all: readonly Results[]): string {
       const row = [title, each.name, formatSpread(each[figure], digits)];
       if (index === 0) return row;
       const paired = ratios(each[figure], all[0]?.[figure] ?? []);
-      const target = each.targets[figure];
-      return [...row, formatSpread(paired, 2), target === undefined ? "" : formatVerdict(median(paired), target)];
+      return [...row, formatSpread(paired, 2)];
     }),
   );
-  return table(["what", "store", "median (range)", "ratio within a round", "target"], rows, true);
+  return table(["what", "store", "median (range)", "ratio within a round"], rows, true);
 }
 
 async function compareStores(scope: Scope): Promise<void> {

@@ -4,7 +4,8 @@
  *   --callers N,N   concurrent clients, one run each; default 64,256    --seconds N         for each; default 8
  *   --json          in place of the table                               --warmup-seconds N  before the first; default 30
  *   --port N        the first of some hundred; default 17100
- * `npm run bench -- NAME --help` describes the other benchmarks: overload, leases, memory, import, stores and capacity.
+ * `npm run bench -- NAME --help` describes the other benchmarks: etcd, instructions, overload, leases, memory, import, console, stores
+ * and capacity.
  */
 
 import { runLoad } from "../cli/bench/load.ts";

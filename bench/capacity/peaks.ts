@@ -1,13 +1,12 @@
 /** The peak resident memory of processes during a phase. */
 import { rssMiBOf } from "../../cli/bench/process-usage.ts";
 import type { Supervised } from "../../cli/dev/supervised.ts";
-import { formatNumber, formatVerdict, type Target } from "../paired/report.ts";
+import { formatNumber } from "../paired/report.ts";
 
 /** In MiB, by the role of the process. 0 if the system does not report it. */
 export type Peaks = ReadonlyMap<string, number>;
 
 const sampleMs = 50;
-const target: Target = { bound: "at most", ratio: 1.5 };
 
 /** @param roles the processes of each role, of which the largest counts */
 export async function peaksDuring(roles: Readonly<Record<string, readonly Supervised[]>>, act: () => Promise<void>): Promise<Peaks> {
@@ -29,7 +28,7 @@ export function describePeaks(peaks: Peaks, baseline: Peaks | undefined): string
     const before = baseline?.get(role) ?? 0;
     const start = `  peak memory of ${role}: ${mebibytes === 0 ? "unknown" : `${mebibytes} MiB`}`;
     if (before === 0) return start;
-    return `${start}, ${formatNumber(mebibytes / before, 2)} times the baseline's ${before} MiB; ${formatVerdict(mebibytes / before, target)}`;
+    return `${start}, ${formatNumber(mebibytes / before, 2)} times the baseline's ${before} MiB`;
   });
   return lines.join("\n");
 }

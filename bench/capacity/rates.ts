@@ -3,8 +3,8 @@ import { read, setCommands } from "../../cli/bench/keys.ts";
 import { openRawClient } from "../../cli/bench/raw-client.ts";
 import { apiUrl } from "../../cli/dev/layout.ts";
 import { table } from "../../cli/output.ts";
-import { describeLoadAverage, formatDatacenters, formatNumber, formatSpread, formatVerdict, type Target } from "../paired/report.ts";
-import { inTurn, median, ratios, runClosedLoop } from "../paired/rounds.ts";
+import { describeLoadAverage, formatDatacenters, formatNumber, formatSpread } from "../paired/report.ts";
+import { inTurn, ratios, runClosedLoop } from "../paired/rounds.ts";
 import { keyOf, value } from "./data-set.ts";
 import type { LoadedCluster } from "./loaded-cluster.ts";
 import { type Peaks, peaksDuring } from "./peaks.ts";
@@ -14,7 +14,6 @@ export type RateOptions = { readonly warmUpKeys: number; readonly rounds: number
 const clients = 64;
 const fewKeys = 1_000;
 const warmUp = { clients: 8, commands: 50 };
-const target: Target = { bound: "at least", ratio: 0.5 };
 const operations = [
   { name: "linearizable reads", request: (key: string) => read(key, "linearizable") },
   { name: "writes", request: (key: string) => setCommands([key], value) },
@@ -41,11 +40,11 @@ export function measureRates({ cluster, keys }: LoadedCluster, { warmUpKeys, rou
       for (let round = 0; round < rounds; round++) for (const { count, rates } of inTurn(sets, round)) rates.push(await rateOver(count));
       const [overFew = [], overAll = []] = sets.map(({ rates }) => rates);
       const paired = ratios(overAll, overFew);
-      rows.push([name, formatSpread(overFew), formatSpread(overAll), formatSpread(paired, 2), formatVerdict(median(paired), target)]);
+      rows.push([name, formatSpread(overFew), formatSpread(overAll), formatSpread(paired, 2)]);
     }
     const size = formatDatacenters(apis.length);
     console.log(`rates: ${size}, ${clients} clients, medians and ranges of ${rounds} rounds of ${seconds} s, ${describeLoadAverage()}`);
-    const head = ["a second", `${formatNumber(few)} keys`, "all keys", "ratio within a round", "target"];
+    const head = ["a second", `${formatNumber(few)} keys`, "all keys", "ratio within a round"];
     console.log(table(head, rows, true).replace(/^/gm, "  "));
   });
 }

@@ -1,6 +1,6 @@
 /** The results as Markdown. A table is left out if its part has not run. */
 import { roundTripMs } from "../../cli/dev/wan.ts";
-import { formatNumber, formatSpread, formatVerdict } from "../paired/report.ts";
+import { formatNumber, formatSpread } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
 import {
   bytesPerKey,
@@ -19,7 +19,7 @@ import {
 } from "./figures.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
-import { goals } from "./targets.ts";
+import { summaryRows } from "./summary.ts";
 import { acrossRegions, onMachine, readsBesideWrites, underWrites } from "./workloads.ts";
 
 type Row = readonly string[];
@@ -30,7 +30,7 @@ const percentiles: readonly Percentile[] = ["p50Ms", "p99Ms"];
 export function reportOf(results: Results): string {
   const sections = [
     introduction(results),
-    targets(results),
+    summary(results),
     machine(results),
     cpuTime(results),
     cold(results),
@@ -51,14 +51,14 @@ function introduction({ command, startedAt, machine, versions, pairs, warmUp }: 
   ].join(" ");
 }
 
-function targets(results: Results): string | null {
+function summary(results: Results): string | null {
   const builds = buildsOf(results);
-  const rows = goals.map((goal) => {
-    const own = goal.ratios(results, "epoxy");
-    const verdict = own.length === 0 ? `${goal.bound} ${goal.ratio}` : formatVerdict(median(own), goal);
-    return [goal.title, goal.reference, ...builds.map((build) => spread(goal.ratios(results, build), 2)), verdict];
-  });
-  return section("Targets", "", ["what", "as a multiple of", ...namesOf(results, builds), "target"], rows, 2);
+  const rows = summaryRows.map(({ title, reference, ratios }) => [
+    title,
+    reference,
+    ...builds.map((build) => spread(ratios(results, build), 2)),
+  ]);
+  return section("Summary", "", ["what", "as a multiple of", ...namesOf(results, builds)], rows, 2);
 }
 
 function machine(results: Results): string | null {

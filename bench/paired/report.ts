@@ -2,8 +2,6 @@
 import { availableParallelism, cpus, loadavg, totalmem } from "node:os";
 import { median } from "./rounds.ts";
 
-export type Target = { readonly bound: "at most" | "at least"; readonly ratio: number };
-
 export function formatNumber(value: number, digits = 0): string {
   return value.toLocaleString("en-US", { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
@@ -16,11 +14,6 @@ export function formatDatacenters(count: number): string {
 export function formatSpread(values: readonly number[], digits = 0): string {
   const [middle, lowest, highest] = [median(values), Math.min(...values), Math.max(...values)].map((each) => formatNumber(each, digits));
   return `${middle} (${lowest} to ${highest})`;
-}
-
-export function formatVerdict(ratio: number, target: Target): string {
-  const isMet = target.bound === "at most" ? ratio <= target.ratio : ratio >= target.ratio;
-  return `${target.bound} ${target.ratio}: ${isMet ? "met" : "missed"}`;
 }
 
 export function describeHardware(): string {

@@ -27,8 +27,8 @@ test("stores pairs each store with Redis, and drops its schemas in an external d
   t.after(() => external.stop());
   const size = ["--datacenters", "1", "--warmup-seconds", "0.2", ...brief];
   const { stdout, stderr } = await run(t, [...program("stores"), "--external", external.url, ...size, "--port", `${await freeBase()}`]);
-  assert.match(stdout, new RegExp(`p50 in ms +PostgreSQL +${spread} +${spread} +at most 1.6: (met|missed)$`, "m"));
-  assert.match(stdout, new RegExp(`64 clients +PostgreSQL +${spread} +${spread} +at least 0.6: (met|missed)$`, "m"));
+  assert.match(stdout, new RegExp(`p50 in ms +PostgreSQL +${spread} +${spread}$`, "m"));
+  assert.match(stdout, new RegExp(`64 clients +PostgreSQL +${spread} +${spread}$`, "m"));
   assert.match(stdout, new RegExp(`64 clients +external +${spread} +${spread}$`, "m"));
   assert.ok(!`${stdout}${stderr}`.includes(new URL(external.url).password));
   const schemas = await inspectPostgres(external.url, hangTimeoutMs).query("SELECT nspname FROM pg_namespace WHERE nspname LIKE 'epoxy%'");
@@ -54,13 +54,13 @@ test("capacity measures each phase against the baseline, and continues with kept
   const first = (await run(t, [...args, "--baseline-keys", "100", "--phases", "backup"])).stdout;
   assert.deepEqual(readdirSync(data).sort(), ["keys-100", "keys-2000"]);
   assert.match(first, /^2,000 keys\nrestore: .*\ndisk: .* [\d,]+ bytes a key/m);
-  if (isLinux) assert.match(first, /during the backup: \d+ MiB, [\d.]+ times the baseline's \d+ MiB; at most 1.5: (met|missed)$/m);
+  if (isLinux) assert.match(first, /during the backup: \d+ MiB, [\d.]+ times the baseline's \d+ MiB$/m);
 
   const second = (await run(t, [...args, "--baseline-keys", "0", "--phases", "join,rates"])).stdout;
   assert.doesNotMatch(second, /^restore:/m);
   assert.match(second, /^join: dc-2 votes after .*^rates: 2 datacenters/ms);
   for (const name of ["linearizable reads", "writes"])
-    assert.match(second, new RegExp(`^  ${name} +${spread} +${spread} +${spread} +at least 0.5: (met|missed)$`, "m"));
+    assert.match(second, new RegExp(`^  ${name} +${spread} +${spread} +${spread}$`, "m"));
   if (isLinux) assert.match(second, /the learner's worker: \d+ MiB/);
 });
 

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { readResults } from "../../bench/etcd/files.ts";
 import { findEtcd, findGo, goModule } from "../../bench/etcd/programs.ts";
 import { reportOf } from "../../bench/etcd/report.ts";
-import { goals } from "../../bench/etcd/targets.ts";
+import { summaryRows } from "../../bench/etcd/summary.ts";
 import { batchKeys } from "../../bench/etcd/workloads.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { build, distIsCurrent } from "../../scripts/build.mjs";
@@ -29,7 +29,7 @@ test("the load generator and the relay pass their Go tests", { skip }, () => {
   assert.equal(status, 0, `${stdout}${stderr}`);
 });
 
-test("the comparison measures each target, draws the chart, and leaves nothing behind", { skip }, async (t) => {
+test("the comparison measures each ratio of the summary, draws the chart, and leaves nothing behind", { skip }, async (t) => {
   if (!distIsCurrent()) build();
   // In the cache, because the temporary folder may be in memory, which the comparison refuses.
   mkdirSync(cacheFolder(), { recursive: true });
@@ -43,9 +43,9 @@ test("the comparison measures each target, draws the chart, and leaves nothing b
   const results = readResults(out);
   assert.ok(output.includes(reportOf(results)), output);
   assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
-  // The target for bytes needs a baseline, and so short a run may use less than one tick of CPU time. It has no five regions.
-  const unmeasured = goals.filter((goal) => goal.ratios(results, "epoxy").length === 0 && !/CPU|five regions/.test(goal.title));
-  assert.deepEqual(unmeasured, goals.slice(-1));
+  // So short a run may use less than one tick of CPU time. It has no five regions.
+  const unmeasured = summaryRows.filter((row) => row.ratios(results, "epoxy").length === 0 && !/CPU|five regions/.test(row.title));
+  assert.deepEqual(unmeasured, []);
   for (const candidate of ["etcd", "epoxy"]) {
     const runs = results.runs.filter((run) => run.candidate === candidate);
     assert.ok(runs.every(({ requests }) => requests > 0));

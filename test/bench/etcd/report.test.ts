@@ -45,10 +45,10 @@ describe("the report", () => {
     ];
     assertHasRows(
       resultsOf([...early, ...writes("etcd", [1_000, 4_000, 2_000]), ...writes("epoxy", [1_000, 3_800, 1_000, 9_000])]),
-      "| writes, 64 clients: requests a second | etcd | 0.95 (0.50 to 1.00) | at least 0.9: met |",
+      "| writes, 64 clients: requests a second | etcd | 0.95 (0.50 to 1.00) |\n",
       "| writes, 64 clients: requests a second | 1,000 (500 to 2,000) | 1,200 (500 to 4,500) | 0.95 (0.50 to 1.00) |",
       "| writes, 64 clients: requests a second | 400 | 100 | 0.25 |",
-      "| writes, 256 clients: requests a second | etcd | not measured | at least 1 |",
+      "| writes, 256 clients: requests a second | etcd | not measured |\n",
       "No request failed.",
     );
   });
@@ -58,15 +58,17 @@ describe("the report", () => {
     const died = [runOf("etcd", "write-1", 1), runOf("epoxy", "write-1", 1, { cpuMs: null })];
     assertHasRows(
       resultsOf([runOf("etcd", "write-1", 0), runOf("epoxy", "write-1", 0, { cpuMs }), ...died]),
-      "CPU time of all processes in ms | etcd | 2.50 | at most 2.3: missed |",
+      "CPU time of all processes in ms | etcd | 2.50 |\n",
       "| writes, one client | Epoxy | 2.500 | 0.500 | 0.200 |",
     );
   });
 
-  test("judges bytes only against the commit that their target names", () => {
+  test("compares the bytes of each build with etcd's, and names the baseline's commit", () => {
     const runs = [runOf("baseline", "batch-bytes", 0, { peerBytes: 170e6 }), runOf("epoxy", "batch-bytes", 0, { peerBytes: 85e6 })];
-    assertHasRows(resultsOf(runs, { baseline: "c018463" }), "| 1.00 | 0.50 | at most 0.55: met |", "| not measured | 340 | 170 |");
-    assertHasRows(resultsOf(runs, { baseline: "1234567" }), "| not measured | not measured | at most 0.55 |");
+    const etcd = runOf("etcd", "batch-bytes", 0, { peerBytes: 170e6 });
+    const baseline = "1234567";
+    assertHasRows(resultsOf([...runs, etcd], { baseline }), "| Epoxy at 1234567 | Epoxy |\n", "each key | etcd | 1.00 | 0.50 |\n");
+    assertHasRows(resultsOf(runs, { baseline }), "each key | etcd | not measured | not measured |\n", "| not measured | 340 | 170 |");
   });
 
   test("has each region, and the mean multiple of the limit, for each place of etcd's leader", () => {
@@ -77,7 +79,7 @@ describe("the report", () => {
     ];
     assertHasRows(
       resultsOf(runs),
-      "25 % conflicts: p99 | the network's limit | 4.00 | at most 3.5: missed |",
+      "25 % conflicts: p99 | the network's limit | 4.00 |\n",
       "| Epoxy | 60/120 | 60/120 | 282/564 | 2.00 | 4.00 |",
       "| etcd, leader in Virginia | 120/240 | 120/240 | 141/282 | 2.00 | 4.00 |",
       "| etcd, leader in Ireland | 180/359 | 180/359 | 212/423 | 3.00 | 6.00 |",
@@ -92,16 +94,16 @@ describe("the report", () => {
     const bounded = { ...readOf(null, "bounded", 0.6), localShare: 0.97 };
     assertHasRows(
       resultsOf([readOf(null, "local", 0.5), bounded, readOf("VA", "local", 0.4), readOf("VA", "linearizable", 60)]),
-      "| three regions, reads with maxAgeMs=1000: served locally | all such reads | 0.97 | at least 0.98: missed |",
-      "| three regions, reads with maxAgeMs=1000: p50 | a local read | 1.20 | at most 1.5: met |",
+      "| three regions, reads with maxAgeMs=1000: served locally | all such reads | 0.97 |\n",
+      "| three regions, reads with maxAgeMs=1000: p50 | a local read | 1.20 |\n",
       "| maxAgeMs=1000 | Epoxy | 0.6/1.2 | 0.6/1.2 | 0.6/1.2 | 1.20 | 97.0 |",
       "| linearizable | etcd, leader in Virginia | 60.0/120.0 | 60.0/120.0 | 60.0/120.0 | 150.00 |  |",
     );
   });
 
-  test("judges the share of local reads over all rounds, and not by their median", () => {
+  test("pools the share of local reads over all rounds, instead of taking their median", () => {
     const runs = [1, 1, 0.7].map((localShare, round) => ({ ...regionRunOf(null, "region-read-bounded", round, [1, 1, 1]), localShare }));
-    assertHasRows(resultsOf(runs), "served locally | all such reads | 0.90 | at least 0.98: missed |");
+    assertHasRows(resultsOf(runs), "served locally | all such reads | 0.90 |\n");
   });
 
   test("shows failed requests, also those of a warm-up, and incidents", () => {
