@@ -5,9 +5,9 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { packageRoot } from "../cli/package-root.ts";
 import { createClient } from "../epoxy-client/src/client.ts";
-import { eventually, hangTimeoutMs } from "./support/api.ts";
 import { below, freeBase, isRunning } from "./support/cluster.ts";
 import { runDev, temporaryFolder } from "./support/dev-process.ts";
+import { eventually, hangTimeoutMs } from "./support/wait.ts";
 
 test("epoxy dev serves the commands that it prints and the client, and leaves nothing behind", async (t) => {
   const port = await freeBase();

@@ -7,7 +7,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
-import { eventually } from "../support/api.ts";
+import { eventually } from "../support/wait.ts";
 import { begin } from "./partial-backup.ts";
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {

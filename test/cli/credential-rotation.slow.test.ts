@@ -7,11 +7,11 @@ import { launcher } from "../../cli/package-root.ts";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { buildApp } from "../../server/app.ts";
 import { fakeDeps } from "../server/fake-replica.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { loopback } from "../support/certificates.ts";
 import { followVolume, secretVolume } from "../support/secret-volume.ts";
 import { formed } from "../support/steady-cluster.ts";
 import { bytes } from "../support/virtual-cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 function credentialsOf(name: string) {
   const ca = createCa(name);

@@ -10,10 +10,9 @@ import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { listProcesses } from "../../cli/process-table.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
-import { eventually } from "../support/api.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
-import { until } from "../support/memory-cluster.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { eventually, until } from "../support/wait.ts";
 import { spawnCli } from "./api-stub.ts";
 
 const patienceMs = 120_000;

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { configFolder } from "../support/certificates.ts";
 import { freeBase, isRunning } from "../support/cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
 
 type LogLine = {

@@ -6,7 +6,6 @@ import { describe, type TestContext, test } from "node:test";
 import type { Client, ClientOptions, Holding, LossReason, RequestError } from "../../epoxy-client/src/client.ts";
 import type { Key } from "../../protocol/types.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { eventually } from "../support/api.ts";
 import { virtualClient } from "../support/clients.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
@@ -14,6 +13,7 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { eventually } from "../support/wait.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
 const long = { ttlMs: 3_600_000 };

@@ -8,9 +8,9 @@ import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { packageRoot } from "../../cli/package-root.ts";
 import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
-import { hangTimeoutMs } from "../support/api.ts";
 import { freeBase, launcher } from "../support/cluster.ts";
 import { startPostgres } from "../support/postgres.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 
 const isLinux = process.platform === "linux";
 const spread = String.raw`[\d,.]+ \([\d,.]+ to [\d,.]+\)`;

@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { portIsTaken } from "../../cli/dev/processes.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { freeBase, isRunning, launcher } from "../support/cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const cases: { signal: NodeJS.Signals; isUp: boolean; left: number }[] = [
   { signal: "SIGINT", isUp: true, left: 0 },

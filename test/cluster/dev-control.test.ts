@@ -8,9 +8,9 @@ import { portIsTaken } from "../../cli/dev/processes.ts";
 import type { ClusterView } from "../../cli/dev/view.ts";
 import { type Client, createClient } from "../../epoxy-client/src/client.ts";
 import { runCli } from "../cli/api-stub.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { below, freeBase, isRunning } from "../support/cluster.ts";
 import { runDev, temporaryFolder } from "../support/dev-process.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 test("datacenters are stopped, started and added while epoxy dev runs, and are there after a restart", async (t) => {
   const port = await freeBase();

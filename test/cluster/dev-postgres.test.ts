@@ -7,9 +7,9 @@ import type { ClusterView } from "../../cli/dev/view.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { findPostgres } from "../../scripts/tools.mjs";
 import { runCli } from "../cli/api-stub.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { below, freeBase, isRunning } from "../support/cluster.ts";
 import { runDev, temporaryFolder } from "../support/dev-process.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 function clientAt(t: TestContext, port: number) {
   const client = createClient({ endpoints: [`http://127.0.0.1:${port}`], timeoutMs: hangTimeoutMs });

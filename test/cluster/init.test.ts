@@ -6,9 +6,10 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { runCli } from "../cli/api-stub.ts";
-import { apiAt, bodyOf, eventually, hangTimeoutMs } from "../support/api.ts";
+import { apiAt, bodyOf } from "../support/api.ts";
 import { freeBase, launcher } from "../support/cluster.ts";
 import { startShippedRedis } from "../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { startTemporal } from "../workflows/support/temporal.ts";
 
 const names = ["lima", "paris", "tokyo"];

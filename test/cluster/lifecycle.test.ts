@@ -8,9 +8,10 @@ import { writeCertificates } from "../../cli/dev/certificates.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { spawnCli } from "../cli/api-stub.ts";
-import { type ApiResponse, bodyOf, eventually, hangTimeoutMs, NoResponse } from "../support/api.ts";
+import { type ApiResponse, bodyOf, NoResponse } from "../support/api.ts";
 import { freeBase, isRunning, startCluster, type TestCluster } from "../support/cluster.ts";
 import { dataRoot } from "../support/data-root.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const readyMs = 300_000;
 

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { type Api, bodyOf, eventually, hangTimeoutMs } from "../support/api.ts";
+import { type Api, bodyOf } from "../support/api.ts";
 import { launcher, startCluster, type TestCluster } from "../support/cluster.ts";
 import { startDatacenter, type TestDatacenter } from "../support/datacenter.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { startWriting } from "../support/writing.ts";
 
 type ClusterBody = {

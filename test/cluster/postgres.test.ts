@@ -8,11 +8,11 @@ import { promisify } from "node:util";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { type Client, createClient, type LeaseHandle } from "../../epoxy-client/src/client.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { launcher, startCluster, type TestCluster } from "../support/cluster.ts";
 import { startDatacenter, startNodes, type TestNodes } from "../support/datacenter.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { untilStoresAgree } from "../support/store-totals.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 /** Random, so that PostgreSQL cannot compress them. */
 const largestKey = randomBytes(fixedLimits.keyBytesMax / 2).toString("hex");

@@ -10,9 +10,9 @@ import { NothingHappened } from "../../epoxy-client/src/errors.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { cacheBin, onPath } from "../../scripts/tools.mjs";
 import { runCli } from "../cli/api-stub.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { startCluster, type TestCluster } from "../support/cluster.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const OLD_KEY_RULES = ["resetkeys", "~i:*", "~x:*", "~v:*", "~r:*", "~b:*", "~m:*", "~s:*", "~p:*"];
 const json = { "content-type": "application/json" };

@@ -11,8 +11,9 @@ import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../protocol/format.ts";
-import { bodyOf, eventually, hangTimeoutMs } from "../support/api.ts";
+import { bodyOf } from "../support/api.ts";
 import { type Part, startCluster, type TestCluster } from "../support/cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const clients = 6;
 /** Between two requests of one client. */

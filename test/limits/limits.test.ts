@@ -14,9 +14,9 @@ import { type Client, createClient } from "../../epoxy-client/src/client.ts";
 import type { CommandJson, KeyResponse } from "../../epoxy-client/src/types.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
-import { eventually } from "../support/api.ts";
 import { launcher, startCluster, type TestCluster } from "../support/cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { eventually } from "../support/wait.ts";
 
 const timeoutMs = fixedLimits.timeoutMaxMs;
 const LARGEST = "v".repeat(fixedLimits.valueBytesMax);

@@ -7,7 +7,8 @@ import { postgresHarness } from "../proposals/store-postgres-harness.ts";
 import { noCitus, startCitus, type TestCitus } from "../support/citus.ts";
 import { connectTo, sql, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
-import { diagnosedProblems, newReplica, notReady, openStore, stopAfter, until, versionOf, watch } from "./stores.ts";
+import { until } from "../support/wait.ts";
+import { diagnosedProblems, newReplica, notReady, openStore, stopAfter, versionOf, watch } from "./stores.ts";
 
 describe("Citus", { skip: noCitus }, () => {
   let citus: TestCitus;

@@ -9,6 +9,7 @@ import type { TestPostgres } from "../support/postgres.ts";
 import { alterSystem, snapshotFiles, sql, sqlValue } from "../support/postgres-admin.ts";
 import { type PostgresProxy, startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby } from "../support/postgres-standby.ts";
+import { until } from "../support/wait.ts";
 import { startLoad } from "./load.ts";
 import { acceptTimeline } from "./replicas.ts";
 import {
@@ -25,7 +26,6 @@ import {
   retried,
   stopAfter,
   type Test,
-  until,
   watch,
 } from "./stores.ts";
 

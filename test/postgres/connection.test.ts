@@ -7,8 +7,9 @@ import { increment, put, putAll } from "../proposals/store-harness.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { connectTo, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
+import { until } from "../support/wait.ts";
 import { startLoad } from "./load.ts";
-import { isNotReady, newReplica, notReady, openStore, retried, stopAfter, type Test, until, versionOf } from "./stores.ts";
+import { isNotReady, newReplica, notReady, openStore, retried, stopAfter, type Test, versionOf } from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {

@@ -5,7 +5,8 @@ import { StoreInDoubt, type Transaction } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import type { Key } from "../../protocol/types.ts";
 import { increment, putAll } from "../proposals/store-harness.ts";
-import { isNotReady, retried, type Test, until } from "./stores.ts";
+import { until } from "../support/wait.ts";
+import { isNotReady, retried, type Test } from "./stores.ts";
 
 const clientsPerStore = 4;
 /** Enough for each transaction to write on both data nodes of Citus. */

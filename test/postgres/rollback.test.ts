@@ -8,6 +8,7 @@ import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { snapshotFiles, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby } from "../support/postgres-standby.ts";
+import { until } from "../support/wait.ts";
 import {
   assertRefusedAtStart,
   assertRefusedBy,
@@ -18,7 +19,6 @@ import {
   retried,
   stopAfter,
   type Test,
-  until,
   versionOf,
 } from "./stores.ts";
 

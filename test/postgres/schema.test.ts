@@ -5,7 +5,8 @@ import { increment } from "../proposals/store-harness.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { sql, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
-import { assertRefusedAtStart, assertRefusedBy, newReplica, openStore, refusals, stopAfter, until, versionOf } from "./stores.ts";
+import { until } from "../support/wait.ts";
+import { assertRefusedAtStart, assertRefusedBy, newReplica, openStore, refusals, stopAfter, versionOf } from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {

@@ -9,7 +9,8 @@ import { increment, progress, putAll } from "../proposals/store-harness.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem, connectTo, sql, sqlValue } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
-import { assertOnly, diagnosedProblems, newReplica, notReady, openStore, retried, stopAfter, until, versionOf } from "./stores.ts";
+import { until } from "../support/wait.ts";
+import { assertOnly, diagnosedProblems, newReplica, notReady, openStore, retried, stopAfter, versionOf } from "./stores.ts";
 
 let server: TestPostgres;
 before(async () => {

@@ -9,6 +9,7 @@ import { noPgBouncer, startPgBouncer } from "../support/pgbouncer.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem, connectTo, sql, sqlValue } from "../support/postgres-admin.ts";
 import { startStandby } from "../support/postgres-standby.ts";
+import { until } from "../support/wait.ts";
 import {
   assertOnly,
   diagnosedProblems,
@@ -20,7 +21,6 @@ import {
   retried,
   stopAfter,
   type Test,
-  until,
   versionOf,
   watch,
 } from "./stores.ts";

@@ -8,6 +8,7 @@ import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem, sql, sqlValue, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby, type TestStandby } from "../support/postgres-standby.ts";
+import { until } from "../support/wait.ts";
 import {
   assertOnly,
   assertRefusedAtStart,
@@ -19,7 +20,6 @@ import {
   retried,
   stopAfter,
   type Test,
-  until,
   versionOf,
   watch,
 } from "./stores.ts";

@@ -7,15 +7,10 @@ import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
 import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { increment } from "../proposals/store-harness.ts";
-import { until as untilWithin } from "../support/memory-cluster.ts";
 import { withParameters } from "../support/postgres-admin.ts";
+import { hangTimeoutMs, until } from "../support/wait.ts";
 
 export type Test = { after(end: () => unknown): void };
-
-/** Guards against a hang only. */
-const hangMs = 120_000;
-
-export const until = (what: string, holds: () => boolean | Promise<boolean>): Promise<void> => untilWithin(what, holds, hangMs);
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const rejoin = "this datacenter must join again with an empty schema";
@@ -46,7 +41,7 @@ export function newReplica(url: string, parameters: Readonly<Record<string, stri
 
 /** No timeout of the store expires unless the test shortens it. */
 export async function openStore(t: Test, url: string, options: Partial<DatabaseStoreOptions> = {}): Promise<DatabaseStore> {
-  const timeouts = { commandTimeoutMs: hangMs, resendMs: hangMs, connectMs: hangMs };
+  const timeouts = { commandTimeoutMs: hangTimeoutMs, resendMs: hangTimeoutMs, connectMs: hangTimeoutMs };
   const store = await openPostgresStore({ url, processId: "p", log, ...timeouts, ...options });
   t.after(() => store.close());
   return store;
@@ -113,14 +108,14 @@ export async function assertRefusedBy(stores: readonly DatabaseStore[], refusal:
 /** A starting process refuses the database, and so does `epoxy doctor`. */
 export async function assertRefusedAtStart(t: Test, url: string, refusal: RegExp): Promise<void> {
   await assert.rejects(openStore(t, url, { connectMs: 0 }), notReady(refusal));
-  const diagnosis = await inspectPostgres(url, hangMs).diagnose();
+  const diagnosis = await inspectPostgres(url, hangTimeoutMs).diagnose();
   assert.ok(!diagnosis.isUsable, "the diagnosis finds the database usable");
   assert.match(`${diagnosis.what}: ${diagnosis.fix}`, refusal);
 }
 
 /** What `epoxy doctor` reports of a usable database. */
 export async function diagnosedProblems(url: string): Promise<readonly string[]> {
-  const diagnosis = await inspectPostgres(url, hangMs).diagnose();
+  const diagnosis = await inspectPostgres(url, hangTimeoutMs).diagnose();
   assert.ok(diagnosis.isUsable, JSON.stringify(diagnosis));
   return diagnosis.problems;
 }

@@ -13,6 +13,7 @@ import { sql, withParameters } from "../support/postgres-admin.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
 import { startStandby } from "../support/postgres-standby.ts";
 import { set } from "../support/virtual-cluster.ts";
+import { until } from "../support/wait.ts";
 import { acceptTimeline, acceptTimelineFromEnv, formReplicas } from "./replicas.ts";
 import {
   assertRefusedAtStart,
@@ -24,7 +25,6 @@ import {
   retried,
   stopAfter,
   type Test,
-  until,
   versionOf,
 } from "./stores.ts";
 

@@ -5,11 +5,11 @@ import type { Replica } from "../../proposals/api.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { openStore } from "../../server/store/open.ts";
-import { hangTimeoutMs } from "../support/api.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { startRedis } from "../support/redis.ts";
 import { createMemoryCluster, until } from "../support/steady-cluster.ts";
 import { set, textOf } from "../support/virtual-cluster.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 import { quietOptions } from "./store-postgres-harness.ts";
 
 for (const [name, startDatabase] of [

@@ -7,9 +7,10 @@ import { scanTombstones } from "../../proposals/tombstones/scan.ts";
 import type { Key, ReplicaId } from "../../protocol/types.ts";
 import { systemClock } from "../../server/clock.ts";
 import { createLimits } from "../../sim/limits.ts";
-import { createMemoryCluster, set, until } from "../support/memory-cluster.ts";
+import { createMemoryCluster, set } from "../support/memory-cluster.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { standaloneContext } from "../support/standalone-context.ts";
+import { until } from "../support/wait.ts";
 import { put, putAll } from "./store-harness.ts";
 import { postgresHarness } from "./store-postgres-harness.ts";
 

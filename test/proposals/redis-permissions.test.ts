@@ -9,9 +9,9 @@ import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RecordKind, Write } from "../../protocol/types.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { textOf } from "../support/doc-blocks.ts";
 import { startShippedRedis } from "../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { recordExamples } from "../support/wire-examples.ts";
 import { put, putAll } from "./store-harness.ts";
 

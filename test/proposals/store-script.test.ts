@@ -10,9 +10,9 @@ import { type Script, scriptsFor } from "../../proposals/store/redis/scripts.ts"
 import { createSender, type Sender } from "../../proposals/store/redis/sender.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
-import { hangTimeoutMs } from "../support/api.ts";
 import { startRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 
 const PREFIX = "t\xe9st:";
 /** With the prefix they have 26 to 37 bytes, or about 384: a string is packed differently from 32 bytes on, and again from 384 on. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { DatabaseStore, DatabaseStoreOptions } from "../../proposals/store/database.ts";
-import { until } from "../support/memory-cluster.ts";
+import { until } from "../support/wait.ts";
 import { increment } from "./store-harness.ts";
 
 export type Sessions = {

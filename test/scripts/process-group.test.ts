@@ -6,8 +6,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { isRunning } from "../support/cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const root = new URL("../../", import.meta.url);
 

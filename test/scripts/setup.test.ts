@@ -29,7 +29,7 @@ import {
   postgresCacheFolder,
   postgresCandidates,
 } from "../../scripts/tools.mjs";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const valkeyVersion = "echo 'Valkey server v=9.1.0'";

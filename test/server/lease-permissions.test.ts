@@ -10,11 +10,11 @@ import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createPermissions } from "../../server/store/permissions.ts";
-import { hangTimeoutMs } from "../support/api.ts";
 import { virtualClient } from "../support/clients.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { formed, until } from "../support/virtual-cluster.ts";
 import { virtualServer } from "../support/virtual-servers.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const lacksLeases = "The Redis user epoxy lacks ~l:*.";

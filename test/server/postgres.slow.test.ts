@@ -18,11 +18,11 @@ import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { openStore } from "../../server/store/open.ts";
 import { freeUrl, runCli } from "../cli/api-stub.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { freePorts } from "../support/ports.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { alterSystem } from "../support/postgres-admin.ts";
 import { startRedis } from "../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { silentLog } from "./fake-replica.ts";
 
 const unset = {

@@ -6,8 +6,8 @@ import { storeProblems } from "../../server/components.ts";
 import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";
 import { startWire } from "../proposals/store-redis-wire.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { startRedis } from "../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 const EVERY_MS = 5;
 

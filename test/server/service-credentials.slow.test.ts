@@ -12,12 +12,12 @@ import { openClient } from "../../server/temporal/connection.ts";
 import { startWorker } from "../../server/temporal/worker.ts";
 import { runCli } from "../cli/api-stub.ts";
 import { increment } from "../proposals/store-harness.ts";
-import { eventually, hangTimeoutMs } from "../support/api.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { sql } from "../support/postgres-admin.ts";
 import { startRedis } from "../support/redis.ts";
 import { followVolume, secretVolume } from "../support/secret-volume.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { fakeReplica, silentLog as log } from "./fake-replica.ts";
 
 const until = (what: string, holds: () => boolean | Promise<boolean>) => eventually(what, hangTimeoutMs, holds);

@@ -6,10 +6,10 @@ import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { openStore } from "../../server/store/open.ts";
 import { instance, put, putAll } from "../proposals/store-harness.ts";
-import { hangTimeoutMs } from "../support/api.ts";
 import { noCitus, startCitus } from "../support/citus.ts";
 import { startPostgres } from "../support/postgres.ts";
 import { startShippedRedis } from "../support/redis.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 import { silentLog } from "./fake-replica.ts";
 
 const KEYS = 200;

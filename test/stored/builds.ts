@@ -7,7 +7,8 @@ import { test } from "node:test";
 import { brotliDecompressSync } from "node:zlib";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
-import { type MemoryCluster, until } from "../support/memory-cluster.ts";
+import type { MemoryCluster } from "../support/memory-cluster.ts";
+import { until } from "../support/wait.ts";
 import { type Database, FORGOTTEN, keysOf, look, ONCE, openDatacenters, type SimDatacenter, type Stored } from "./datacenters.ts";
 
 const here = new URL(".", import.meta.url);

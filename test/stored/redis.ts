@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
-import { until } from "../support/memory-cluster.ts";
 import { startRedis } from "../support/redis.ts";
+import { until } from "../support/wait.ts";
 import type { Database } from "./datacenters.ts";
 
 /** A dump is one append-only file of commands, which every Redis reads. */

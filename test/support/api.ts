@@ -2,6 +2,7 @@
 import { Agent, type IncomingHttpHeaders, request } from "node:http";
 import { request as requestByTls, Agent as TlsAgent } from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
+import { hangTimeoutMs } from "./wait.ts";
 
 export type ApiResponse = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string; readonly ms: number };
 export type RequestOptions = {
@@ -145,27 +146,4 @@ export function sendOnce(
     });
     outgoing.end(body);
   });
-}
-
-/** Guards against a hang only: a slow or busy machine must not look like a fault. */
-export const hangTimeoutMs = 300_000;
-
-/** Polls until the check is true. @throws Error that names `what` on a timeout */
-export async function eventually(what: string, withinMs: number, check: () => Promise<boolean> | boolean, everyMs = 50): Promise<number> {
-  const startMs = performance.now();
-  let last: unknown = null;
-  for (;;) {
-    try {
-      if (await check()) return performance.now() - startMs;
-      last = null;
-    } catch (error) {
-      last = error;
-    }
-    if (performance.now() - startMs > withinMs) {
-      throw new Error(
-        `not within ${withinMs} ms: ${what}${last === null ? "" : ` (${last instanceof Error ? last.message : String(last)})`}`,
-      );
-    }
-    await sleep(everyMs);
-  }
 }

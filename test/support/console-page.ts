@@ -4,8 +4,8 @@ import { after } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import axe from "axe-core";
 import type { Browser } from "puppeteer-core";
-import { hangTimeoutMs } from "./api.ts";
 import { openPage, startBrowser } from "./browser.ts";
+import { hangTimeoutMs } from "./wait.ts";
 
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 375, height: 740 };

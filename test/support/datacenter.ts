@@ -2,10 +2,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { type Api, apiAt, eventually, hangTimeoutMs } from "./api.ts";
+import { type Api, apiAt } from "./api.ts";
 import { launcher, type TestCluster } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
 import { startShippedRedis, type TestRedis } from "./redis.ts";
+import { eventually, hangTimeoutMs } from "./wait.ts";
 
 export type TestNodes = {
   readonly name: string;

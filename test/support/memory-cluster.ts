@@ -8,4 +8,3 @@ const real = { clock: systemClock, random: systemRandom };
 
 export const formed: typeof virtual.formed = (t, options) => virtual.formed(t, { ...real, ...options });
 export const createMemoryCluster: typeof virtual.createMemoryCluster = (options) => virtual.createMemoryCluster({ ...real, ...options });
-export const until = virtual.untilOn(systemClock);

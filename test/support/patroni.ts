@@ -15,8 +15,8 @@ import { packageRoot } from "../../cli/package-root.ts";
 import { findPatroni } from "../../scripts/tools.mjs";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
-import { until } from "./memory-cluster.ts";
 import { startPostgresProxy } from "./postgres-proxy.ts";
+import { until } from "./wait.ts";
 
 /** For `skip`: false where Patroni is installed, else why the test cannot run. */
 export const noPatroni: string | false = findPatroni() === null && "Patroni is missing: npm run setup -- --test-tools installs it";

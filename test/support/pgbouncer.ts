@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { giveToPostgresUser, postgresUser } from "../../cli/dev/unprivileged.ts";
 import { findPgBouncer } from "../../scripts/tools.mjs";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
-import { until } from "./memory-cluster.ts";
 import { freePort } from "./ports.ts";
 import type { TestPostgres } from "./postgres.ts";
 import { sql } from "./postgres-admin.ts";
+import { until } from "./wait.ts";
 
 const startAttempts = 3;
 

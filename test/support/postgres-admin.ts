@@ -2,8 +2,8 @@
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import pg from "pg";
-import { until } from "./memory-cluster.ts";
 import type { TestPostgres } from "./postgres.ts";
+import { until } from "./wait.ts";
 
 /** Runs SQL on a connection of its own. Without `values` it may have several statements. @returns the rows of the last one */
 export async function sql(url: string, text: string, values?: unknown[]): Promise<unknown[][]> {

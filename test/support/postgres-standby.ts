@@ -3,10 +3,10 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { PostgresSettings } from "../../cli/dev/postgres-files.ts";
-import { until } from "./memory-cluster.ts";
 import { startPostgres, type TestPostgres } from "./postgres.ts";
 import { alterSystem, sql, sqlValue } from "./postgres-admin.ts";
 import { type PostgresProxy, startPostgresProxy } from "./postgres-proxy.ts";
+import { until } from "./wait.ts";
 
 export type TestStandby = TestPostgres & {
   /** The replication connection. While it is partitioned, the standby receives nothing. */

@@ -6,7 +6,7 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findProxies } from "../../scripts/tools.mjs";
-import { until } from "./memory-cluster.ts";
+import { until } from "./wait.ts";
 
 const { nginx, apache } = findProxies();
 const missing = (program: string | null, name: string) =>

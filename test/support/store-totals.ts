@@ -10,7 +10,7 @@ import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
-import { eventually } from "./api.ts";
+import { eventually } from "./wait.ts";
 
 /** Guards against a hang only. */
 const agreeMs = 180_000;

@@ -17,6 +17,7 @@ import { createLimits } from "../../sim/limits.ts";
 import { createRng } from "../../sim/random.ts";
 import { seed } from "./seed.ts";
 import { virtualClock } from "./virtual-clock.ts";
+import { scaled, untilOn } from "./wait.ts";
 
 /** One server (or, with loops "sync", worker) process of a replica. */
 export type Process = {
@@ -50,7 +51,7 @@ export type Intercept = (message: {
 }) => Transit;
 
 /** Guards against a hang only: a slow machine must not look like a fault. */
-const hangTimeoutMs = 30_000;
+const defaultTimeoutMs = 30_000;
 /** The virtual time that a request takes to arrive. At zero, a test that writes in a loop would keep the clock from advancing. */
 const LATENCY_MS = 1;
 
@@ -118,7 +119,7 @@ export async function createMemoryCluster({
   /** The fatal errors of all processes, including dead ones. */
   const fatal: unknown[][] = [];
   clustersRunning++;
-  const until = untilOn(clock);
+  const until = untilOn(clock, clock === virtualClock ? defaultTimeoutMs : scaled(defaultTimeoutMs));
   // On the real clock one turn of the event loop is enough to let other work go first.
   const travel = () => (clock === virtualClock ? clock.sleep(LATENCY_MS) : new Promise(setImmediate));
   let isStopped = false;
@@ -342,9 +343,9 @@ export async function createMemoryCluster({
     intercept(next: Intercept | null): void {
       intercept = next ?? (() => "deliver");
     },
-    propose: (datacenter: number, command: Command, timeoutMs = hangTimeoutMs): Promise<ProposeResult> =>
+    propose: (datacenter: number, command: Command, timeoutMs = defaultTimeoutMs): Promise<ProposeResult> =>
       replicaOf(datacenter).propose({ commands: [command], idempotencyKey: null, timeoutMs }),
-    read: async (datacenter: number, key: string, timeoutMs = hangTimeoutMs): Promise<string | null> =>
+    read: async (datacenter: number, key: string, timeoutMs = defaultTimeoutMs): Promise<string | null> =>
       textOf(await replicaOf(datacenter).read(key as Key, "linearizable", timeoutMs)),
     local: async (datacenter: number, key: string): Promise<string | null> =>
       textOf(await replicaOf(datacenter).read(key as Key, "local", 1_000)),
@@ -376,18 +377,7 @@ async function within<T>(clock: Clock, promise: Promise<T>, ms: number, signal: 
   }
 }
 
-/** Makes a function that polls a condition every 20 ms of `clock`, and fails with `what` after a timeout. */
-export function untilOn(clock: Clock) {
-  return async (what: string, holds: () => boolean | Promise<boolean>, timeoutMs = hangTimeoutMs): Promise<void> => {
-    const endMs = clock.monotonicMs() + timeoutMs;
-    while (!(await holds())) {
-      if (clock.monotonicMs() > endMs) throw new Error(`not within ${timeoutMs} ms: ${what}`);
-      await clock.sleep(20);
-    }
-  };
-}
-
-export const until = untilOn(virtualClock);
+export const until = untilOn(virtualClock, defaultTimeoutMs);
 
 /** The code of the EpoxyError a promise fails with; "none" when it does not fail. */
 export async function codeOf(promise: Promise<unknown>): Promise<string> {

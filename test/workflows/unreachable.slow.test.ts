@@ -9,8 +9,8 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createTemporal } from "../../server/temporal/client.ts";
 import { startWorker } from "../../server/temporal/worker.ts";
-import { eventually } from "../support/api.ts";
 import { freeBase } from "../support/cluster.ts";
+import { eventually } from "../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "./support/cluster.ts";
 import { temporalCli } from "./support/temporal.ts";
 

@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Page } from "puppeteer-core";
-import { bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { bodyOf } from "../../support/api.ts";
 import { noBrowser, openPage, type TestPage } from "../../support/browser.ts";
 import { startDatacenter, type TestDatacenter } from "../../support/datacenter.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { browser, cluster } from "./cluster.ts";
 
 /** For pictures: until nothing fades in or out any more. */

@@ -10,10 +10,10 @@ import { postmasterStatus } from "../../../cli/dev/postgres-processes.mjs";
 import { storeSpec } from "../../../cli/dev/processes.ts";
 import { type Supervised, supervise } from "../../../cli/dev/supervised.ts";
 import { createWatchdog } from "../../../cli/dev/watchdog.ts";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
 import { below, isRunning } from "../../support/cluster.ts";
 import { temporaryFolder } from "../../support/dev-process.ts";
 import { freePort } from "../../support/ports.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 
 const watchdog = createWatchdog();
 let server: Supervised;

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Api, type ApiResponse, bodyOf, eventually, hangTimeoutMs, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 
 type Claim = { readonly who: string; readonly won: boolean; readonly told: unknown; readonly ms: number };

@@ -8,10 +8,11 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { asEpoxyUser } from "../../../cli/dev/redis-files.ts";
-import { type Api, type ApiResponse, bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { type Api, type ApiResponse, bodyOf } from "../../support/api.ts";
 import { launcher } from "../../support/cluster.ts";
 import { startDatacenter } from "../../support/datacenter.ts";
 import { startShippedRedis } from "../../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 import { fourth } from "./takeover.ts";
 

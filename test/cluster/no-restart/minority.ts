@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { queryRedis } from "../../../proposals/store/redis/probe.ts";
-import { type ApiResponse, bodyOf, eventually, hangTimeoutMs, type ProposalBody } from "../../support/api.ts";
+import { type ApiResponse, bodyOf, type ProposalBody } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 type ErrorBody = { readonly error: { readonly code: string; readonly message: string; readonly instance?: string } };

@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { after, describe, test } from "node:test";
 import { queryRedis } from "../../../proposals/store/redis/probe.ts";
-import { apiAt, bodyOf, type ErrorResponse, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { apiAt, bodyOf, type ErrorResponse } from "../../support/api.ts";
 import { launcher } from "../../support/cluster.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
 import { startRedis } from "../../support/redis.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 import { fourth } from "./takeover.ts";
 

@@ -4,8 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { bodyOf } from "../../support/api.ts";
 import { startDatacenter, type TestDatacenter } from "../../support/datacenter.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 describe("the desired set in a config file", () => {

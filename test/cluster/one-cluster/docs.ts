@@ -11,11 +11,12 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { apiAt, bodyOf, eventually } from "../../support/api.ts";
+import { apiAt, bodyOf } from "../../support/api.ts";
 import { installPacked } from "../../support/client-package.ts";
 import { launcher } from "../../support/cluster.ts";
 import { type Block, blocksOf, checkOutput, docPages, patternOf, repository } from "../../support/doc-blocks.ts";
 import { startRedis, type TestRedis } from "../../support/redis.ts";
+import { eventually } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);

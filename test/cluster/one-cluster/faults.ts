@@ -4,7 +4,8 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { bodyOf } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 describe("one of three fails", () => {

@@ -1,15 +1,8 @@
 /** Keys, values, versions and conditions over real datacenters, as docs/reference.md has them: what is legal and seldom tried. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import {
-  type ApiResponse,
-  bodyOf,
-  type ErrorResponse,
-  eventually,
-  hangTimeoutMs,
-  NoResponse,
-  type ProposalBody,
-} from "../../support/api.ts";
+import { type ApiResponse, bodyOf, type ErrorResponse, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 type Written = { readonly version: number; readonly instance: string };

@@ -1,7 +1,8 @@
 /** The responses of a learner. It is removed afterwards, to save its CPU time for the other tests. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { bodyOf, type ErrorResponse, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { bodyOf, type ErrorResponse } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 type ClusterBody = {

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
 import { describe, test } from "node:test";
-import { type Api, apiAt, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { type Api, apiAt } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const scrape = async (api: Api) => (await api.request("GET", "/metrics")).text;

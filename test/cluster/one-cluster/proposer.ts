@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Api, type ApiResponse, bodyOf, eventually, hangTimeoutMs, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const keysEach = 40;

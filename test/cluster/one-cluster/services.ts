@@ -7,8 +7,8 @@ import { after, describe, test } from "node:test";
 import { type Client, createClient, NothingHappened } from "../../../epoxy-client/src/client.ts";
 import type { WatchEvent } from "../../../epoxy-client/src/types.ts";
 import { createService } from "../../../examples/reservations/service.ts";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
 import { repository } from "../../support/doc-blocks.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const numbers = [1, 2, 3];

@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Client, Connection, WorkflowUpdateFailedError } from "@temporalio/client";
-import { type ApiResponse, apiAt, bodyOf, type ErrorResponse, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { type ApiResponse, apiAt, bodyOf, type ErrorResponse } from "../../support/api.ts";
 import { isRunning } from "../../support/cluster.ts";
 import { startDatacenter, type TestDatacenter } from "../../support/datacenter.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 type Member = { readonly id: number; readonly name: string; readonly status: string; readonly peerUrl: string; readonly apiUrl: string };

@@ -1,6 +1,6 @@
 /** The machines of the Compose guide. Each is a network namespace in one sandbox, with a home folder and a rootless Docker engine. */
 import { join } from "node:path";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import type { Images } from "../node/index.ts";
 import { systemPath } from "../node/programs.ts";
 import { checkout, type Sandbox, sandboxFolder, startSandbox } from "../node/sandbox.ts";

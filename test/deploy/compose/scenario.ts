@@ -1,6 +1,6 @@
 /** The steps of the Compose test, in order. Each needs the state that the previous ones left. */
 import assert from "node:assert/strict";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { output, type Shell } from "../node/shell.ts";
 import { type Guide, vms } from "./guide.ts";
 import { addresses, type Machines } from "./machines.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { cacheBin, onPath } from "../../../scripts/tools.mjs";
-import { eventually } from "../../support/api.ts";
+import { eventually } from "../../support/wait.ts";
 import { createCgroup } from "./cgroup.ts";
 
 /** What docs/operating/install.md requires of a machine, beside Node, and curl for the test's own checks. */

@@ -8,8 +8,9 @@ import { delimiter, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { findCondaManager } from "../../../scripts/setup/conda.mjs";
 import { root } from "../../../scripts/setup/run.mjs";
-import { apiAt, eventually } from "../../support/api.ts";
+import { apiAt } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
+import { eventually } from "../../support/wait.ts";
 
 const nobody = 65534;
 const withheld = /^(go|sudo|temporal|chromium.*|nginx|(redis|valkey)-.*)$/;

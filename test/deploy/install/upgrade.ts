@@ -13,8 +13,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
-import { bodyOf, eventually, hangTimeoutMs } from "../../support/api.ts";
+import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** What an installed package has, beside those that it depends on. */

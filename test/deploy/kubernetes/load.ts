@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
 import { repository } from "../../support/doc-blocks.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { quote } from "../node/shell.ts";
 import type { Workstation } from "./workstation.ts";
 

@@ -1,6 +1,6 @@
 /** The steps of `npm run test:deploy`. Each continues with the cluster that the previous one left. */
 import assert from "node:assert/strict";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { schemaErrors } from "../chart/schema.ts";
 import { quote } from "../node/shell.ts";
 import { startDatabase } from "./database.ts";

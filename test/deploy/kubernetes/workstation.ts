@@ -1,8 +1,8 @@
 /** The operator's shell, in the node's network. It runs the guide's blocks, and keeps exported variables between them. */
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
 import { type Block, blocksOf, textOf } from "../../support/doc-blocks.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import type { KubeNode } from "../node/index.ts";
 import { output, quote } from "../node/shell.ts";
 import { regions } from "./regions.ts";

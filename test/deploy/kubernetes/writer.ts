@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../../epoxy-client/src/client.ts";
-import { hangTimeoutMs } from "../../support/api.ts";
+import { hangTimeoutMs } from "../../support/wait.ts";
 
 const [secrets = "", key = "", ...endpoints] = process.argv.slice(2);
 const [token, ca] = ["write-token", "ca.crt"].map((name) => readFileSync(`${secrets}/${name}`, "utf8").trim());

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { hangTimeoutMs } from "../../support/api.ts";
+import { hangTimeoutMs } from "../../support/wait.ts";
 import type { Images } from "./images.ts";
 import { components, configFiles, configFolder, nodeAddress, nodeName, serviceCidr } from "./kube-config.ts";
 import { findPrograms } from "./programs.ts";

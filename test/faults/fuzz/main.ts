@@ -12,7 +12,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { decodeReply } from "../../../protocol/wire/versioned.ts";
 import { readOptions } from "../../../scripts/options.mjs";
 import { Secret } from "../../../server/access/secret.ts";
-import { apiAt, bodyOf, eventually, NoResponse } from "../../support/api.ts";
+import { apiAt, bodyOf, NoResponse } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { type Random, randomOf } from "../../support/mutations.ts";
 import { forged, forgeries, path, signed, wholeMessages } from "./messages.ts";
@@ -61,6 +61,7 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
  */
 const preload = `import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
+import { eventually } from "../../support/wait.ts";
 process.env.EPOXY_PEER_SECRET = process.env.FUZZ_PEER_SECRET;
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc");

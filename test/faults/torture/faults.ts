@@ -1,7 +1,7 @@
 /** Faults that several suites use. Each is recorded with its time span. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../support/api.ts";
+import { eventually } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 import type { Target } from "./cluster.ts";
 import { truncateToSynced } from "./disk/synced.ts";

@@ -2,8 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Operation } from "../../../sim/checker/history.ts";
 import type { Rng } from "../../../sim/random.ts";
-import { type Api, apiAt, eventually } from "../../support/api.ts";
+import { type Api, apiAt } from "../../support/api.ts";
 import type { Recorder } from "../../support/recorder.ts";
+import { eventually } from "../../support/wait.ts";
 import { type Server, serversOf, type TortureCluster } from "./cluster.ts";
 import { sendUntilKnown } from "./retry.ts";
 

@@ -1,6 +1,7 @@
 /** Datacenters that come and go in a campaign. */
 import { apiUrl, peerUrl } from "../../../cli/dev/layout.ts";
-import { bodyOf, eventually } from "../../support/api.ts";
+import { bodyOf } from "../../support/api.ts";
+import { eventually } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 
 const headers = { "content-type": "application/json" };

@@ -1,8 +1,9 @@
 /** One case on a running cluster: healthy load, its faults, healed load, last reads from everywhere, then the verdict. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { createRng } from "../../../sim/random.ts";
-import { type Api, eventually } from "../../support/api.ts";
+import type { Api } from "../../support/api.ts";
 import { createRecorder } from "../../support/recorder.ts";
+import { eventually } from "../../support/wait.ts";
 import type { Run, Span, TortureCase } from "./case.ts";
 import { serversOf, type TortureCluster } from "./cluster.ts";
 import { figuresOf } from "./figures.ts";

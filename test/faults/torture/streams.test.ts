@@ -5,8 +5,8 @@ import type { PeerRequest } from "../../../protocol/messages.ts";
 import type { Epoch } from "../../../protocol/types.ts";
 import { createRng } from "../../../sim/random.ts";
 import { pair, two } from "../../server/peer-pair.ts";
-import { eventually } from "../../support/api.ts";
 import { freePort } from "../../support/ports.ts";
+import { eventually } from "../../support/wait.ts";
 import { createLinks } from "./proxy.ts";
 
 const small: PeerRequest = { kind: "freeze", epoch: 1 as Epoch };

@@ -1,8 +1,9 @@
 /** The verdict of a run: the history is linearizable, and all replicas have the same state. */
 import { checkHistory } from "../../../sim/checker/check-history.ts";
 import type { Operation } from "../../../sim/checker/history.ts";
-import { type Api, bodyOf, eventually } from "../../support/api.ts";
+import { type Api, bodyOf } from "../../support/api.ts";
 import { checkVersions } from "../../support/version-check.ts";
+import { eventually } from "../../support/wait.ts";
 import { serversOf, type TortureCluster } from "./cluster.ts";
 
 /** For the whole history of one run. */

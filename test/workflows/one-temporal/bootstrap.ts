@@ -9,8 +9,9 @@ import { peerPortOf, startWithBootstrap } from "../../support/bootstrapping.ts";
 import { createMemoryCluster, formed } from "../../support/memory-cluster.ts";
 import { freePort } from "../../support/ports.ts";
 import { startRedis } from "../../support/redis.ts";
+import { until } from "../../support/wait.ts";
 import { createFakeCluster } from "../support/cluster.ts";
-import { temporal, until, withCoordinator } from "../support/coordinator.ts";
+import { temporal, withCoordinator } from "../support/coordinator.ts";
 
 const unusedUrl = async () => `http://127.0.0.1:${await freePort()}`;
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../server/clock.ts";
 import { refuseWrongClock } from "../../../server/temporal/clock-check.ts";
-import { eventually, hangTimeoutMs } from "../../support/api.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { temporal } from "../support/coordinator.ts";
 
 const DAY_MS = 24 * 3_600_000;

@@ -6,9 +6,10 @@ import { EpoxyError } from "../../../protocol/errors.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
 import * as messages from "../../../workflows/messages.ts";
+import { until } from "../../support/wait.ts";
 import { changeSignal } from "../support/changes.ts";
 import { newMember } from "../support/cluster.ts";
-import { log, temporal, until, withCoordinator } from "../support/coordinator.ts";
+import { log, temporal, withCoordinator } from "../support/coordinator.ts";
 
 const changesEach = 20;
 /** The ids whose addresses are changed: by updates, as the servers send them, and by signals. */

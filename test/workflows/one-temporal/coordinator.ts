@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import * as messages from "../../../workflows/messages.ts";
+import { until } from "../../support/wait.ts";
 import { changeSignal } from "../support/changes.ts";
 import { createFakeCluster, newMember } from "../support/cluster.ts";
-import { leavesAsItIs, type Run, refusal, temporal, until, withCoordinator } from "../support/coordinator.ts";
+import { leavesAsItIs, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 
 describe("coordinator", { concurrency: 4 }, () => {
   test("adds a replica: health check, admission, learning, then a vote", () =>

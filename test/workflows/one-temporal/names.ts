@@ -8,7 +8,8 @@ import type { ReplicaId } from "../../../protocol/types.ts";
 import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
 import * as messages from "../../../workflows/messages.ts";
 import { createMemoryCluster, set } from "../../support/memory-cluster.ts";
-import { log, temporal, until } from "../support/coordinator.ts";
+import { until } from "../../support/wait.ts";
+import { log, temporal } from "../support/coordinator.ts";
 
 /** All texts and bytes in it, and what they are if they are base64, twice over. */
 function textsIn(value: unknown, depth = 2): string[] {

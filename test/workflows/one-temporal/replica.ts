@@ -14,24 +14,16 @@ import { fixedLimits } from "../../../protocol/limits.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import { startWorker } from "../../../server/temporal/worker.ts";
 import * as messages from "../../../workflows/messages.ts";
+import { hangTimeoutMs, until } from "../../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { temporal } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
-const WAIT_MS = 90_000;
-
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + WAIT_MS;
-  while (!(await holds())) {
-    assert.ok(Date.now() < deadline, `still not: ${what}`);
-    await sleep(20);
-  }
-}
 
 /** A worker that has just started is waited for by the server, but on a busy machine not for long enough. Nothing was sent by then. */
 async function onceRequested<T>(change: () => Promise<T>): Promise<T> {
-  const deadline = Date.now() + WAIT_MS;
+  const deadline = Date.now() + hangTimeoutMs;
   for (;;) {
     try {
       return await change();
@@ -73,7 +65,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
   ) {
     const settings = { cluster: name, address: temporal.address, namespace: temporal.namespace ?? "default" };
     const self = () => replica.report().self;
-    const ownTerm = async () => ((await replica.changeMembers(() => null, WAIT_MS)).coordinator === self() ? 0 : null);
+    const ownTerm = async () => ((await replica.changeMembers(() => null, hangTimeoutMs)).coordinator === self() ? 0 : null);
     const server = createTemporal({ settings, self, clusterId: () => "c1", ownTerm, log });
     let running: { readonly ends: AbortController; readonly done: Promise<void> } | null = null;
     const start = async () => {

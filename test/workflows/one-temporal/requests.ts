@@ -8,9 +8,10 @@ import { openClient } from "../../../server/temporal/connection.ts";
 import { missingSearchAttributes, registerSearchAttributes } from "../../../server/temporal/search-attributes.ts";
 import { startWorker } from "../../../server/temporal/worker.ts";
 import * as messages from "../../../workflows/messages.ts";
+import { until } from "../../support/wait.ts";
 import { changeUpdate } from "../support/changes.ts";
 import { createFakeCluster, fakeReplica } from "../support/cluster.ts";
-import { log, type Run, refusal, temporal, until, withCoordinator } from "../support/coordinator.ts";
+import { log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
 
 const patienceMs = 60_000;

@@ -6,8 +6,9 @@ import { setCoordinator } from "../../../protocol/members.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import { startWorker } from "../../../server/temporal/worker.ts";
 import * as messages from "../../../workflows/messages.ts";
+import { until } from "../../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
-import { leavesAsItIs, log, type Run, refusal, temporal, until, withCoordinator } from "../support/coordinator.ts";
+import { leavesAsItIs, log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 
 describe("the next coordinator", { concurrency: 4 }, () => {
   test("a coordinator started from nothing goes on from what the replicas hold", () => {

@@ -1,7 +1,6 @@
 /** A coordinator workflow in a real Temporal, one for all tests of the process, with the real activities over a cluster in memory. */
 import assert from "node:assert/strict";
 import { after, before } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { type WorkflowHandle, WorkflowUpdateFailedError } from "@temporalio/client";
 import { ApplicationFailure, type PayloadCodec } from "@temporalio/common";
 import type { TestWorkflowEnvironment } from "@temporalio/testing";
@@ -10,6 +9,7 @@ import { createActivities } from "../../../activities/index.ts";
 import { workflowBundle } from "../../../server/temporal/workflow-bundle.ts";
 import type { coordinator } from "../../../workflows/coordinator.ts";
 import * as messages from "../../../workflows/messages.ts";
+import { hangTimeoutMs, until } from "../../support/wait.ts";
 import { changeUpdate } from "./changes.ts";
 import { createFakeCluster, type FakeCluster, fakeReplica } from "./cluster.ts";
 import { recordHistory, startTemporal } from "./temporal.ts";
@@ -23,7 +23,6 @@ const TIMING: Partial<messages.Timing> = {
   pollMaxMs: 600,
   refreshMs: 60_000,
 };
-export const WAIT_MS = 180_000;
 export const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 export let temporal: TestWorkflowEnvironment;
@@ -79,7 +78,7 @@ export async function withCoordinator(
     cluster.onLearn = (id, learnId) => void handle.signal(messages.replicaStatusChanged, { id, status: "learning", epoch: 1, learnId });
     const now = () => handle.query(messages.reconfiguration);
     const settled = async (generation: number) => {
-      const wait = () => handle.executeUpdate(messages.awaitSettled, { args: [{ generation, ms: WAIT_MS }] });
+      const wait = () => handle.executeUpdate(messages.awaitSettled, { args: [{ generation, ms: hangTimeoutMs }] });
       // A run that ends responds at once, or drops the update. Then the client retries with the next run.
       await until(`generation ${generation} settled`, () =>
         wait().then(
@@ -102,14 +101,6 @@ export async function withCoordinator(
       if (ends) await handle.terminate("the test is over").catch(() => undefined);
     }
   });
-}
-
-export async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + WAIT_MS;
-  while (!(await holds())) {
-    assert.ok(Date.now() < deadline, `still not: ${what}`);
-    await sleep(20);
-  }
 }
 
 /** Only those of the sender's doing have a code. */

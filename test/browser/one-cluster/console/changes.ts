@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Secret } from "../../../../server/access/secret.ts";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt, numbered, putAll } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { startProxy } from "../../../support/console-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
 
 describe("the console's changes", { skip: noBrowser }, () => {

@@ -4,11 +4,12 @@ import { after, before, describe, test } from "node:test";
 import { Connection, Client as TemporalClient } from "@temporalio/client";
 import { Redis } from "ioredis";
 import { Secret } from "../../../../server/access/secret.ts";
-import { bodyOf, eventually, hangTimeoutMs } from "../../../support/api.ts";
+import { bodyOf } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { type ConsolePage, openConsole } from "../../../support/console-page.ts";
 import { startDatacenter, type TestDatacenter } from "../../../support/datacenter.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
 
 let lima: TestDatacenter;

@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt, putAll } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 
 async function served(t) {
   const [{ apiUrl }] = (await servedCluster(t, { tokens: [] })).places;

@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Key } from "../../../../protocol/types.ts";
-import { hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { startProxy } from "../../../support/console-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { set, textOf } from "../../../support/virtual-cluster.ts";
+import { hangTimeoutMs } from "../../../support/wait.ts";
 
 async function openBehindProxy(t, hash: string) {
   const { cluster, places } = await servedCluster(t);

@@ -4,11 +4,11 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { defaultLimits } from "../../../../protocol/limits.ts";
 import { Secret } from "../../../../server/access/secret.ts";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { set } from "../../../support/virtual-cluster.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
 
 const HEALTHY = "Healthy All 3 voters are ready; writes survive 1 failure.";

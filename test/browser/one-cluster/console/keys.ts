@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { Secret } from "../../../../server/access/secret.ts";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt, numbered, putAll } from "../../../support/console-client.ts";
 import { type ConsolePage, openConsole } from "../../../support/console-page.ts";
 import { startProxy } from "../../../support/console-proxy.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import { cluster } from "../cluster.ts";
 
 const namesIn = ({ page }: ConsolePage) => page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));

@@ -1,8 +1,8 @@
 /** Faults of PostgreSQL and Citus: killed servers, and connections that are reset or silent. Each one hits a commit in flight. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Rng } from "../../../../sim/random.ts";
-import { hangTimeoutMs } from "../../../support/api.ts";
 import type { HeldRequest } from "../../../support/postgres-proxy.ts";
+import { hangTimeoutMs } from "../../../support/wait.ts";
 import type { Database } from "../../torture/databases.ts";
 import type { Tally } from "../tally.ts";
 

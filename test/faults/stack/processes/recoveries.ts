@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl, peerUrl } from "../../../../cli/dev/layout.ts";
 import type { Rng } from "../../../../sim/random.ts";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { COMMAND_MS, epoxy } from "./epoxy.ts";

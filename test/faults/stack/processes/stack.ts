@@ -8,7 +8,7 @@ import type { Agent } from "../../../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../../../epoxy-client/src/runtime.ts";
 import { createAgent } from "../../../../epoxy-client/src/undici-agent.ts";
 import type { Rng } from "../../../../sim/random.ts";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";

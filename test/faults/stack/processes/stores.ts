@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { redisUrl } from "../../../../cli/dev/layout.ts";
 import { asEpoxyUser } from "../../../../cli/dev/redis-files.ts";
 import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
-import { eventually, hangTimeoutMs } from "../../../support/api.ts";
 import { untilStoresAgree } from "../../../support/store-totals.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 

@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { newestLog } from "../disk/synced.ts";
 import { inTurn, readyAgain } from "../faults.ts";

@@ -1,7 +1,7 @@
 /** Kills the driver of a voter change at every step. No request may fail because of it, and the change must complete by itself. */
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { driverSteps } from "../failpoints/steps.ts";
 import { added, another, type JoiningMember, requestVote, untilDriverTakes, untilVotes } from "../members.ts";

@@ -5,7 +5,8 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { bodyOf, eventually } from "../../../support/api.ts";
+import { bodyOf } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { another, type JoiningMember, requestMember, untilVotes } from "../members.ts";
 import { entriesAt } from "../verdict.ts";

@@ -2,7 +2,7 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import type { HolderReport } from "../holder.ts";
 

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { lacksMounts, onSmallDisk } from "../disk/small-disk.ts";
 import { inTurn, readyAgain, untilResponding } from "../faults.ts";

@@ -1,5 +1,6 @@
 /** A partitioned voter returns over a low-bandwidth link, after an epoch has ended without it. */
-import { eventually } from "../../../support/api.ts";
+
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { split } from "../faults.ts";
 import { another, clusterAt, requestMember } from "../members.ts";

@@ -1,6 +1,6 @@
 /** Random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority fails for good. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
 import { down, killedFor, paused, readyAgain, some, split } from "../faults.ts";
 import { watchGrowth } from "../growth.ts";

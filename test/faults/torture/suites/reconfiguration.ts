@@ -1,5 +1,6 @@
 /** Datacenters come, go and are replaced under load: no request fails because of it, however long the voters are changing. */
-import { bodyOf, eventually } from "../../../support/api.ts";
+import { bodyOf } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { added, another, type JoiningMember, membersAt, requestVote, untilVotes } from "../members.ts";
 import { checkPause, longestPauseMs, longestWriteMs, pauseAllowedMs, roundTripMs, serving } from "../serving.ts";

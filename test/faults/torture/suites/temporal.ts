@@ -1,7 +1,7 @@
 /** Temporal stopped at every step of a change: traffic does not notice, the change ends by itself, and no step is taken twice in effect. */
 import { rmSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { eventually } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { driverSteps, memberSteps } from "../failpoints/steps.ts";
 import {

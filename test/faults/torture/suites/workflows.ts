@@ -2,7 +2,8 @@
  * Membership changes under load, with Temporal down or its workers killed. Traffic must not notice, and the change must complete by itself.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { bodyOf, eventually } from "../../../support/api.ts";
+import { bodyOf } from "../../../support/api.ts";
+import { eventually } from "../../../support/wait.ts";
 import type { Run, TortureCase } from "../case.ts";
 import { another, membersAt } from "../members.ts";
 
