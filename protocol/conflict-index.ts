@@ -72,7 +72,7 @@ export function register(
 
 /**
  * A footprint's index, and those of its pages that may have an entry above `known`, newest first. Only a lagging replica needs pages
- * (decisions 0017 and 0020).
+ * (decision 0017).
  */
 export function pagesAbove(view: View, footprint: Footprint, known: Frontier | null): IndexRecord[] {
   const pages: IndexRecord[] = [];
