@@ -13,7 +13,7 @@ export type Outlook = {
 
 /**
  * The longest worthwhile wait, as a fraction of the slow path's round. Matching replies save the rest of that round. Differing replies
- * waste the wait, and after one reply differs the next ones often do too. Measured in docs/lab.md.
+ * waste the wait, and after one reply differs the next ones often do too.
  */
 const WAIT_MAX = 0.25;
 
