@@ -61,9 +61,11 @@ export type Store = {
   /** Absent if the store does not index tombstones. They are then found by scanning all keys. */
   readonly tombstones?: TombstoneIndex;
   /**
-   * Runs `step` as an optimistic transaction, and writes its puts atomically. If a record that it read has changed, `step` runs again, so
-   * it must be synchronous and pure. It also reruns after cache misses. Resolves once the writes are durable and every record that `step`
-   * read was current at that instant, even if it wrote nothing.
+   * Runs `step` as an optimistic transaction, and writes its puts atomically (store/README.md). Resolves once the writes are durable and
+   * every record that `step` read was current at that instant, even if it wrote nothing.
+   *
+   * `step` is synchronous, and runs again after a cache miss or if a record that it read has changed. Only the last run counts, so a step
+   * that sets outside state must reset it first, as `submitOnce` does.
    *
    * @throws EpoxyError overloaded after limits.transactionAttempts attempts, each of which conflicted with another write
    * @throws EpoxyError notReady when the store is unreachable or has reconnected since the call, and the transaction certainly did not happen

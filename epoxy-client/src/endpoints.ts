@@ -1,4 +1,9 @@
-/** Endpoint selection: the first endpoint while it is healthy, and otherwise the nearest healthy one. */
+/**
+ * Endpoint selection: the first endpoint while it is healthy, and otherwise the nearest healthy one.
+ *
+ * All endpoints start as healthy. A reported failure demotes one, and it is then probed with backoff until it is ready or the client
+ * closes. Health only changes the order: no endpoint is ever left out, so a call can succeed even if all are thought to be down.
+ */
 import type { OwnCluster } from "./cluster-id.ts";
 import { exchange, type Ports } from "./http.ts";
 

@@ -1,4 +1,9 @@
-/** Leases that renew themselves. spec/LEASES.md step 7 says how long a holder may consider one valid. */
+/**
+ * Leases that renew themselves, every third of their TTL, until they are revoked or lost, or the client closes.
+ *
+ * Validity counts from when the last successful grant or renewal was sent, so the holder gives up before the cluster can expire the lease
+ * (spec/LEASES.md step 7). A lease that has become invalid stays so, even if a late renewal succeeds.
+ */
 
 import { kindOf, percentEncode } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall } from "./commands.ts";

@@ -1,8 +1,14 @@
+/**
+ * The wait-for graph of committed instances that cannot execute yet. It decides when each one is retried (PROPOSAL 52).
+ *
+ * An instance enters when execution finds a dependency missing, and is released once that one is committed. It waits for one blocker at a
+ * time, and `on` is always the inverse of `by`. The graph only saves repeated searches, so it is safe to clear, as a new epoch does. The
+ * sweep finds the blockers that another process has committed.
+ */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import type { Epoch, Frontier, InstanceId } from "../../protocol/types.ts";
 import type { ExecutedSet } from "./executed-set.ts";
 
-/** The wait-for graph of committed instances that cannot execute yet. It decides when each one is retried (PROPOSAL 52). */
 export type Blocked = {
   /** For each missing instance, the instances that wait for it. */
   readonly on: ReadonlyMap<InstanceId, ReadonlySet<InstanceId>>;

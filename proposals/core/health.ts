@@ -1,4 +1,10 @@
-/** The failure detector: each peer's reachability, round-trip time and last reported state. */
+/**
+ * The failure detector: each peer's reachability, round-trip time and last reported state, as this process has observed them. A peer's
+ * entry is created on first use, and dropped with its address. A peer is suspected until its first reply.
+ *
+ * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage shows. Only the counters survive a
+ * restart (peer-counters.ts).
+ */
 import { linkOf } from "../../protocol/chain.ts";
 import type { ReplicaStatus, SyncState } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";

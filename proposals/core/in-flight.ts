@@ -1,3 +1,10 @@
+/**
+ * Carries the outcome of an instance from its execution to the requests that wait for it. `awaitOutcome` adds a proposal once its
+ * pre-accept is durable, and removes it at the outcome or the deadline. Removing it does not cancel the instance.
+ *
+ * Execution calls `complete` only after its transaction is durable, so an outcome here is final. A missing outcome proves nothing, since
+ * another process may have executed the instance.
+ */
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 import type { ProposalOutcome } from "./proposal-outcome.ts";
@@ -13,7 +20,6 @@ export type InFlightProposal = {
   readonly outcome: ProposalOutcome | null;
 };
 
-/** The proposals in flight. `awaitOutcome` registers one, and execution delivers its outcome through `complete`. */
 export type InFlight = {
   readonly proposals: ReadonlyMap<InstanceId, InFlightProposal>;
   /** The instances that this process is committing as their owner. That continues after their clients have timed out. */

@@ -1,3 +1,7 @@
+/**
+ * Tracks how long committed instances have waited to execute, and why, for metrics and `epoxy doctor`. The sweep or a failed transaction
+ * adds an instance, and it is dropped lazily once it is executed. Nothing here affects the protocol.
+ */
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { UnexecutedInstance } from "../api.ts";
@@ -10,7 +14,6 @@ import { about } from "./log-subject.ts";
 /** Shorter failures, such as a restart of the database, are not logged. */
 const LOG_AFTER_MS = 10_000;
 
-/** Tracks how long committed instances have waited to execute, and why, for metrics and `epoxy doctor`. Nothing here affects the protocol. */
 export type Unexecuted = {
   /** @param ids instances that are known to be committed, here or at a peer */
   recordCommitted(ids: readonly InstanceId[]): void;

@@ -1,3 +1,8 @@
+/**
+ * Suspends voting while this replica may have lost a vote that it cast, or may lose the next one. Each process has its own guard, and
+ * starts suspended until its storage is verified. Unverified storage, an unsafe store and corrupt records are set and cleared
+ * independently, and voting resumes only when none is left. Removal from the cluster suspends it for good.
+ */
 import type { DatabaseName, RecordRef } from "../ports.ts";
 import type { Identity } from "./identity-cache.ts";
 import type { Writable } from "./writable.ts";
@@ -6,7 +11,6 @@ export function notYetVerified(database: DatabaseName): string {
   return `this replica has just started, or its ${database}: it votes once enough voters have confirmed that its storage lost nothing`;
 }
 
-/** Suspends voting while this replica may have lost a vote that it cast, or may lose the next one. */
 export type VotingGuard = {
   /**
    * Why the storage is not trusted. After a restart the database may hold older data that has lost our votes, so we wait until a quorum confirms

@@ -1,3 +1,10 @@
+/**
+ * This process's lease timers (spec/LEASES.md, "Time"). A lease is `live` from when the process executes its grant or a scan finds it, and
+ * each newer renewal restarts its timer. Once its record is gone, it is `ended` until its keys are deleted.
+ *
+ * The timers are not stored, so a restart can only delay an expiry. They decide when `endLease` is proposed, and execution never depends on
+ * them.
+ */
 import type { Change, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 
@@ -15,7 +22,6 @@ export type EndedLease = {
   readonly isConfirmed: boolean;
 };
 
-/** This process's in-memory lease timers (spec/LEASES.md, "Time"). Execution never depends on them. */
 export type LeaseWatch = {
   readonly live: ReadonlyMap<LeaseId, LiveLease>;
   /** Leases that appear to be expired or revoked, and may have keys left. */

@@ -1,4 +1,8 @@
-/** Read-index batching: concurrent linearizable reads share one query to the voters. PROPOSAL 58 to 61. */
+/**
+ * Read-index batching: concurrent linearizable reads share one query to the voters (PROPOSAL 58 to 61). A read queues until the next batch
+ * leaves, and several batches may be in flight. It never joins a query that was already sent, which could miss a write that was
+ * acknowledged before the read began.
+ */
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { InstanceId, Key } from "../../protocol/types.ts";
 import { batchDelay, endDelayIfComplete, noLoad, requestFinished, requestStarted } from "../core/batch-delay.ts";

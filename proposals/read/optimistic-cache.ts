@@ -1,10 +1,14 @@
+/**
+ * For optimistic reads: values that peers have for keys that are still absent here (PROPOSAL 61a). An entry is served only while it is
+ * newer than the local record, and the first read that finds otherwise removes it. The cache is emptied when it is full, and on each purge
+ * day. It never holds an absence, or a key with a lease.
+ */
 import type { Key, KeyState } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 
 /** The approximate memory overhead of one entry. */
 const ENTRY_BYTES = 300;
 
-/** For optimistic reads: values that peers have for keys that are still absent here. PROPOSAL 61a. */
 export type OptimisticCache = {
   readonly states: ReadonlyMap<Key, KeyState>;
   /**

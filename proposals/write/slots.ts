@@ -1,4 +1,9 @@
-/** Gives each own instance its slot. The transaction that uses a slot also takes it, so no slot is ever used twice. Step 9a. */
+/**
+ * Gives each own instance its slot (PROPOSAL 9a). A submit takes its slot by advancing the `slots` record in the same transaction, so no
+ * two processes get the same one. A busy process takes a block, and holds the rest in memory once that transaction is durable.
+ *
+ * A held slot is used in the epoch in which it was taken, or never. Gaps left by unused slots, as after a crash, are recovered as Nops.
+ */
 
 import { assert } from "../../protocol/assert.ts";
 import { frontierSlot } from "../../protocol/frontier.ts";

@@ -1,4 +1,8 @@
-/** The server side of peer streams: upgrades connections from other datacenters, and handles the messages on them. */
+/**
+ * The server side of peer streams: upgrades connections from other datacenters, and handles the messages on them. Requests must arrive with
+ * consecutive numbers, but are handled concurrently. When this server stops or no longer accepts a stream's secret, it sends GOAWAY, and
+ * closes the stream after a grace period.
+ */
 import { type KeyObject, randomBytes } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";

@@ -1,4 +1,10 @@
-/** Sends requests to the other datacenters. Concurrent requests to one peer share a message, and each has its own timeout. */
+/**
+ * Sends requests to the other datacenters. Each member has one link, with a queue and its connections. The first request opens it, and it
+ * is destroyed when the member's address changes or is removed, which fails its pending requests.
+ *
+ * Concurrent requests to one peer share a message, but each settles once, by its own reply, timeout or abort. Messages may overtake each
+ * other. One is resent only to negotiate the wire version: all other retries are up to the caller.
+ */
 import { Pool } from "undici";
 import { about } from "../../proposals/core/log-subject.ts";
 import {

@@ -1,4 +1,10 @@
-/** The client side of peer streams, which multiplex all small messages to a peer over a few connections. Responses may be out of order. */
+/**
+ * The client side of peer streams, which multiplex all small messages to a peer over a few connections. Responses may be out of order.
+ *
+ * Streams open on demand, one at a time, and no message waits for that: without a stream it is posted. A stream is bound to one sender and
+ * secret. When either changes, the peer sends GOAWAY, or the stream is replaced for its age, it drains: it takes no new message, and closes
+ * after its last response.
+ */
 import type { KeyObject } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { Pool } from "undici";

@@ -1,3 +1,8 @@
+/**
+ * Tracks whether the store may lose acknowledged writes, which suspends voting, and whether it is full, which does not. `keepChecking`
+ * refreshes both for as long as the process runs. A check that cannot run leaves the previous result in effect, so an error never lifts a
+ * suspension.
+ */
 import type { DatabaseName } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { systemClock } from "../clock.ts";
@@ -25,7 +30,6 @@ export type SafetyCheck = {
   run<T>(subject: Subject, store: Pick<DatabaseStore, "reachable">, check: () => Promise<T>): Promise<T>;
 };
 
-/** Tracks whether the store may lose acknowledged writes. While it may, `setUnsafe` suspends this replica's voting. */
 export function createSafetyCheck(
   log: ReturnType<typeof createLogger>,
   database: DatabaseName,

@@ -1,4 +1,10 @@
-/** Executed changes as events. Each is read once, and turned into text once, for all watchers of this process. */
+/**
+ * Turns executed changes into events, which all watchers of this process share. It polls the store's change stream only while a watcher
+ * waits, with at most one read in flight for each position.
+ *
+ * Each change is cached under the position of its predecessor, so a watcher cannot skip one: at a gap, it reads the store. The cache evicts
+ * in insertion order, and is cleared after a failed read or a pause, since a store that is rolled back reuses its positions.
+ */
 import { setImmediate as othersTurn } from "node:timers/promises";
 import { nextPageSize } from "../../../proposals/core/page-size.ts";
 import { instanceName } from "../../../protocol/ids.ts";
