@@ -1,4 +1,4 @@
-/** POST /v1/proposals: every command and result of docs/reference.md, and one case for each kind of invalid input. */
+/** POST /v1/proposals: every command and result of docs/http-api.md, and one case for each kind of invalid input. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";

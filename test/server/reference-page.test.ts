@@ -1,4 +1,4 @@
-/** docs/reference.md names every route, command and message, and no other. */
+/** docs/http-api.md and docs/cli.md name every route, command and message, and no other. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -7,14 +7,8 @@ import { buildProgram } from "../../cli/program.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-const sections = new Map(
-  textOf("docs/reference.md")
-    .split(/^## /m)
-    .slice(1)
-    .map((section) => [section.slice(0, section.indexOf("\n")), section]),
-);
-const documented = (section: string, pattern: RegExp) =>
-  [...(sections.get(section) ?? "").matchAll(pattern)].map(([, name]) => name as string).sort();
+const [api, peerMessages] = textOf("docs/http-api.md").split("## Between datacenters");
+const documented = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name as string).sort();
 
 test("every route", async (t) => {
   const { app } = fakeApp();
@@ -23,7 +17,7 @@ test("every route", async (t) => {
   const routes = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, { deprecated }]) => ({ route: `${method.toUpperCase()} ${path}`, deprecated })),
   );
-  const listed = documented("API", /^\| `([A-Z]+ \/\S*)`/gm);
+  const listed = documented(api, /^\| `([A-Z]+ \/\S*)`/gm);
   // Every GET route also serves HEAD.
   assert.deepEqual(
     listed,
@@ -47,7 +41,7 @@ test("every header of a request", async (t) => {
   const names = new Set(given.filter((each) => each.in === "header").map(({ name }) => name));
   assert.ok(names.size > 3);
   assert.deepEqual(
-    [...names].filter((name) => !(sections.get("API") ?? "").includes(`\`${name}`)),
+    [...names].filter((name) => !api.includes(`\`${name}`)),
     [],
   );
 });
@@ -64,7 +58,7 @@ test("every command", () => {
     return [{ path, isLeaf: below.length === 0 }, ...aliases, ...below.flatMap((each) => paths(each, `${path} ${each.name()}`))];
   };
   const all = paths(buildProgram(), "epoxy");
-  const named = documented("Command line", /`(epoxy [a-z][a-z -]*[a-z])`/g);
+  const named = documented(textOf("docs/cli.md"), /`(epoxy [a-z][a-z -]*[a-z])`/g);
   assert.deepEqual(
     all.filter(({ path, isLeaf }) => isLeaf && !named.includes(path)),
     [],
@@ -83,6 +77,6 @@ test("every message between datacenters", () => {
   // Later formats add their messages in the unions MoreRequest and MoreReply.
   const unions = [...schemas.matchAll(/^type (?:More)?(?:Request|Reply) union \{([^}]*)\}/gm)];
   const kinds = unions.flatMap(([, body = ""]) => [...body.matchAll(/(\w+) = \d+/g)].map(([, kind]) => kind as string));
-  const inTables = new Set(documented("Between datacenters", /`([A-Z]\w+)`/g));
+  const inTables = new Set(documented(peerMessages, /`([A-Z]\w+)`/g));
   assert.deepEqual([...inTables].filter((name) => name !== "POST").sort(), kinds.sort());
 });

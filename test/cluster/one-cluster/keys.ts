@@ -1,4 +1,4 @@
-/** Keys, values, versions and conditions over real datacenters, as docs/reference.md has them: what is legal and seldom tried. */
+/** Keys, values, versions and conditions over real datacenters, as docs/http-api.md has them: what is legal and seldom tried. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { type ApiResponse, bodyOf, type ErrorResponse, NoResponse, type ProposalBody } from "../../support/api.ts";
