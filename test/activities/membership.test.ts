@@ -3,9 +3,8 @@ import { test } from "node:test";
 import { MockActivityEnvironment } from "@temporalio/testing";
 import { createActivities } from "../../activities/index.ts";
 import { learnIdOf } from "../../protocol/members.ts";
+import { noLog as log } from "../support/log.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../workflows/support/cluster.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Datacenters 1 to 3 vote; 4 has learned and never voted; 5 voted in the first epoch, and has only learned since. */
 function withLearners() {

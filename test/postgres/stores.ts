@@ -7,12 +7,12 @@ import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
 import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { increment } from "../proposals/store-harness.ts";
+import { noLog as log } from "../support/log.ts";
 import { withParameters } from "../support/postgres-admin.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 
 export type Test = { after(end: () => unknown): void };
 
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 const rejoin = "this datacenter must join again with an empty schema";
 
 /** The cause and the cure of each refusal. */

@@ -1,8 +1,6 @@
 /** The TLS parameters of a URL and the PGSSL… variables, against a server with a private CA. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -12,6 +10,8 @@ import { describeError } from "../../proposals/store/postgres/errors.ts";
 import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { startPostgresProxy } from "../support/postgres-proxy.ts";
+import { startTcpRelay } from "../support/tcp-relay.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 import { stopAfter } from "./stores.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
@@ -63,7 +63,7 @@ async function connection(given: Case): Promise<string> {
   const saved = process.env;
   process.env = { PGPORT: `${given.port ?? server.port}`, ...given.env };
   try {
-    return `${(await inspectPostgres(urlOf(given), 120_000).query(SECURITY))[0]?.[0]}`;
+    return `${(await inspectPostgres(urlOf(given), hangTimeoutMs).query(SECURITY))[0]?.[0]}`;
   } catch (error) {
     return describeError(error);
   } finally {
@@ -111,13 +111,7 @@ test("only PGSSLMODE=prefer connects to a server without TLS", async (t) => {
 });
 
 test("a Unix socket that forwards to a TCP port keeps TLS", async (t) => {
-  const tunnel = createServer((near) => {
-    const far = connect(server.port, "127.0.0.1");
-    for (const socket of [near, far]) socket.on("error", () => undefined);
-    near.pipe(far).pipe(near);
-  });
-  await once(tunnel.listen(file(`.s.PGSQL.${server.port}`)), "listening");
-  t.after(() => tunnel.close());
+  await stopAfter(t, startTcpRelay(server.port, { path: file(`.s.PGSQL.${server.port}`) }));
   assert.match(await connection({ host: "", query: `sslmode=verify-ca&sslrootcert=${ca}&host=${folder}` }), TLS);
 });
 

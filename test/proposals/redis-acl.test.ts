@@ -10,11 +10,10 @@ import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import { spansOf } from "../support/doc-blocks.ts";
+import { noLog as log } from "../support/log.ts";
 import { deployed, startRedis } from "../support/redis.ts";
 import { changeExample, recordExamples } from "../support/wire-examples.ts";
 import { increment, instance } from "./store-harness.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function startDeployed(t: TestContext) {
   const redis = await startRedis({ configuration: deployed });

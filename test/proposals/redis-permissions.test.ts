@@ -10,12 +10,11 @@ import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { RecordKind, Write } from "../../protocol/types.ts";
 import { textOf } from "../support/doc-blocks.ts";
+import { noLog as log } from "../support/log.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { recordExamples } from "../support/wire-examples.ts";
 import { put, putAll } from "./store-harness.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function start(t: TestContext) {
   const redis = await startShippedRedis();

@@ -1,16 +1,15 @@
 /** A component is executed in one transaction whatever its size, so the store must not limit that size. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { type AddressInfo, connect, createServer } from "node:net";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { createLimits } from "../../sim/limits.ts";
+import { noLog as log } from "../support/log.ts";
 import { startRedis } from "../support/redis.ts";
+import { startTcpRelay } from "../support/tcp-relay.ts";
 import { put, putAll, text } from "./store-harness.ts";
 
 const MIB = 1024 * 1024;
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 const writesOf = (count: number) => Array.from({ length: count }, (_, i) => put(`key/${i}`, `${i % 10}`.repeat(MIB), 1));
 
 test("a transaction above Redis's proto-max-bulk-len and client-query-buffer-limit is applied whole", async (t) => {
@@ -54,20 +53,15 @@ test("a large transaction may take longer than the command timeout, and so may t
 /** `stall` holds up the next request, and resolves when that has begun. */
 async function startProxy(t: TestContext, port: number) {
   let onRequest: (() => Promise<void>) | null = null;
-  const server = createServer((near) => {
-    const far = connect({ port, host: "127.0.0.1" });
-    for (const socket of [near, far]) socket.on("error", () => {}).on("close", () => (socket === near ? far : near).destroy());
-    far.pipe(near);
-    near.on("data", (chunk) => {
-      far.write(chunk);
+  const relay = await startTcpRelay(port, {
+    onRequest(_chunk, client) {
       if (onRequest === null) return;
-      near.pause();
-      void onRequest().then(() => near.resume());
+      client.pause();
+      void onRequest().then(() => client.resume());
       onRequest = null;
-    });
+    },
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.after(() => server.close());
+  t.after(() => relay.stop());
   const stall = (ms: number) =>
     new Promise<void>((begun) => {
       onRequest = () => {
@@ -75,5 +69,5 @@ async function startProxy(t: TestContext, port: number) {
         return sleep(ms);
       };
     });
-  return { url: `redis://127.0.0.1:${(server.address() as AddressInfo).port}`, stall };
+  return { url: `redis://${relay.address}`, stall };
 }

@@ -8,11 +8,10 @@ import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
+import { noLog as log } from "../support/log.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
 import { put, putAll } from "./store-harness.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function start(t: TestContext, args: readonly string[] = []) {
   const redis = await startRedis({ args });

@@ -4,14 +4,14 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
+import { noLog as log } from "../support/log.ts";
 import { startRedis } from "../support/redis.ts";
 import { until } from "../support/wait.ts";
 import { increment } from "./store-harness.ts";
 import { startWire } from "./store-redis-wire.ts";
 import { testSessions } from "./store-sessions.ts";
 
-const log = { debug() {}, info() {}, warn() {}, error() {} };
-const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds, 60_000);
+const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
 
 /** Two processes behind proxies. `rollBack` restarts Redis without the first process's last write. */
 async function start(t: TestContext) {

@@ -1,5 +1,4 @@
-import { once } from "node:events";
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { startTcpRelay } from "../support/tcp-relay.ts";
 
 /** A proxy to Redis that can drop connections. With `swallow`, requests go through and replies do not. With `refuses`, new connections are closed. */
 export type Wire = {
@@ -12,44 +11,18 @@ export type Wire = {
 };
 
 export async function startWire(port: number): Promise<Wire> {
-  const sockets = new Set<Socket>();
   let requests = 0;
-  const server: Server = createServer((near) => {
-    if (wire.refuses) return void near.destroy();
-    const far = connect({ port, host: "127.0.0.1" });
-    for (const socket of [near, far]) {
-      sockets.add(socket);
-      socket.on("error", () => {});
-      socket.on("close", () => {
-        near.destroy();
-        far.destroy();
-        sockets.delete(socket);
-      });
-    }
-    near.on("data", (data) => {
-      requests++;
-      far.write(data);
-    });
-    far.on("data", (data) => {
-      if (!wire.swallow) near.write(data);
-    });
+  const relay = await startTcpRelay(() => (wire.refuses ? null : port), {
+    onRequest: () => void requests++,
+    onResponse: () => !wire.swallow,
   });
-  server.listen({ port: 0, host: "127.0.0.1" });
-  await once(server, "listening");
-  const address = server.address() as { port: number };
   const wire: Wire = {
-    url: `redis://127.0.0.1:${address.port}`,
+    url: `redis://${relay.address}`,
     swallow: false,
     refuses: false,
     requests: () => requests,
-    cut: () => {
-      for (const socket of sockets) socket.destroy();
-    },
-    async close() {
-      wire.cut();
-      server.close();
-      await once(server, "close");
-    },
+    cut: relay.cut,
+    close: relay.stop,
   };
   return wire;
 }

@@ -7,13 +7,13 @@ import type { DatabaseStore } from "../../proposals/store/database.ts";
 import type { RedisStoreOptions } from "../../proposals/store/redis/options.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { noLog as log } from "../support/log.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { until } from "../support/wait.ts";
 import { storeContract } from "./store-contract.ts";
 import { increment, put } from "./store-harness.ts";
 import { startWire, type Wire } from "./store-redis-wire.ts";
 
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 const isNotReady = (error: unknown) => error instanceof EpoxyError && error.code === "notReady";
 
 type Bench = {
@@ -56,7 +56,7 @@ storeContract("redis store", async () => {
   };
 });
 
-const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds, 60_000);
+const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
 
 const versionOf = async (store: DatabaseStore, key = "n") => (await store.read("value", [key]))[0]?.version ?? 0;
 

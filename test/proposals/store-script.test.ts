@@ -10,6 +10,7 @@ import { type Script, scriptsFor } from "../../proposals/store/redis/scripts.ts"
 import { createSender, type Sender } from "../../proposals/store/redis/sender.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { createRng, type Rng } from "../../sim/random.ts";
+import { noLog as log } from "../support/log.ts";
 import { startRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
@@ -23,7 +24,6 @@ const NAMES = [
 /** Several records of the conflict index are checked with one command. */
 const INDEX_NAMES = Array.from({ length: 8 }, (_, i) => `x:${i}`);
 const BATCHES = 300;
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 type Process = { readonly memory: Backend; readonly sender: Sender; batches: number };
 

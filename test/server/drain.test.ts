@@ -6,10 +6,10 @@ import { describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type FastifyInstance, fastify } from "fastify";
 import { addBodyDrain } from "../../server/http/leftover-bodies.ts";
+import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeApp } from "./fake-replica.ts";
 
 const big = 5 * 1024 * 1024;
-const hangMs = 90_000;
 
 type Connection = {
   readonly socket: Socket;
@@ -33,8 +33,9 @@ async function connectTo(t: TestContext, app: FastifyInstance): Promise<Connecti
   await once(socket, "connect");
   const said = () => text;
   async function saidMatches(pattern: RegExp): Promise<void> {
-    for (const untilMs = performance.now() + hangMs; !pattern.test(text); await sleep(10))
-      assert.ok(performance.now() < untilMs, `${pattern} got no response, but: ${text.slice(0, 1_000)}`);
+    await until(`the response matches ${pattern}`, () => pattern.test(text)).catch((error) =>
+      assert.fail(`${error.message}: ${text.slice(0, 1_000)}`),
+    );
   }
   return { socket, said, saidMatches, closed };
 }
@@ -91,7 +92,7 @@ describe("an endless body is aborted", () => {
   };
 
   test("after so many bytes", async (t) => {
-    const { socket, said, closed } = await connectTo(t, appWith({ ms: hangMs, bytesMax: 1024 * 1024 }));
+    const { socket, said, closed } = await connectTo(t, appWith({ ms: hangTimeoutMs, bytesMax: 1024 * 1024 }));
     socket.write(head("content-length: 1000000000"));
     const part = Buffer.alloc(64 * 1024);
     let sent = 0;

@@ -11,12 +11,12 @@ import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import type { Key } from "../../protocol/types.ts";
 import { createPermissions } from "../../server/store/permissions.ts";
 import { virtualClient } from "../support/clients.ts";
+import { noLog as log } from "../support/log.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { formed, until } from "../support/virtual-cluster.ts";
 import { virtualServer } from "../support/virtual-servers.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
 
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 const lacksLeases = "The Redis user epoxy lacks ~l:*.";
 
 test("a new lock call throws the refusal, and a waiter that already has a lease waits for the operator", async (t) => {

@@ -10,11 +10,10 @@ import { Redis } from "ioredis";
 import { explain } from "../../proposals/store/redis/errors.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { openStore } from "../../server/store/open.ts";
+import { noLog as log } from "../support/log.ts";
 import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { until } from "../support/steady-cluster.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** The connect timeout is real time, so it is doubled until Redis has had time to respond. */
 async function open(url: string, connectMs = 300): Promise<unknown> {

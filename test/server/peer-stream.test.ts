@@ -1,7 +1,7 @@
 /** Small messages share one upgraded connection. Whatever happens to it, they arrive or are reported as failed, and others bypass it. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { connect, createServer, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { describe, type TestContext, test } from "node:test";
 import { pino } from "pino";
 import { PeerRefused } from "../../proposals/ports.ts";
@@ -14,6 +14,7 @@ import { buildPeerApp } from "../../server/peers/port.ts";
 import { createWanDelays } from "../../server/peers/wan.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { until } from "../support/steady-cluster.ts";
+import { startTcpRelay } from "../support/tcp-relay.ts";
 import { fakePeerDeps, fakeReport } from "./fake-replica.ts";
 import {
   header,
@@ -92,45 +93,19 @@ describe("messages are posted as before where there is no upgrade", () => {
   });
 });
 
-/** A TCP relay that can stall: connections stay open, and nothing more comes through. */
-async function relayTo(t: TestContext, target: number) {
-  const sockets = new Set<Socket>();
-  let still = new Set<Socket>();
-  const server = createServer((near) => {
-    const far = connect(target, "127.0.0.1");
-    for (const [from, to] of [
-      [near, far],
-      [far, near],
-    ] as const) {
-      sockets.add(from);
-      from.on("error", () => {});
-      from.on("data", (chunk) => void (still.has(from) || to.write(chunk)));
-      from.on("close", () => {
-        sockets.delete(from);
-        to.destroy();
-      });
-    }
-  });
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  t.after(() => {
-    for (const socket of sockets) socket.destroy();
-    server.close();
-  });
-  return {
-    url: `http://127.0.0.1:${(server.address() as { port: number }).port}`,
-    stopThose: () => {
-      still = new Set(sockets);
-    },
-  };
+/** Routes the messages of a pair through a relay, and waits until they use a stream. */
+async function streamThroughRelay(t: TestContext, both: Pair, ...given: Parameters<typeof startTcpRelay>) {
+  const relay = await startTcpRelay(...given);
+  t.after(() => relay.stop());
+  both.peers.setAddresses(new Map([[two, `http://${relay.address}`]]));
+  await untilStreamed(both);
+  return relay;
 }
 
 test("when a connection stalls, timeouts hold and the next messages use another one", async (t) => {
   const both = await pair(t);
-  const relay = await relayTo(t, both.port);
-  both.peers.setAddresses(new Map([[two, relay.url]]));
-  await untilStreamed(both);
-  relay.stopThose();
+  const relay = await streamThroughRelay(t, both, both.port);
+  relay.stall();
   await assert.rejects(both.peers.request(two, small, { timeoutMs: 300 }), /did not respond within 300 ms/);
   await until(
     "messages arrive again",
@@ -169,22 +144,12 @@ test("small messages do not wait for values of 1 MiB that the other side is slow
   const both = await pair(t);
   let isHolding = false;
   const held: Socket[] = [];
-  // It stops reading each connection on which a message is posted.
-  const server = createServer((near) => {
-    const far = connect(both.port, "127.0.0.1");
-    far.pipe(near);
-    near.on("data", (chunk) => {
-      far.write(chunk);
-      if (isHolding && chunk.includes("POST /")) held.push(near.pause());
-    });
-    for (const socket of [near, far]) socket.on("error", () => {});
-    near.on("close", () => far.destroy());
+  // The relay stops reading each connection on which a message is posted.
+  await streamThroughRelay(t, both, both.port, {
+    onRequest(chunk, client) {
+      if (isHolding && chunk.includes("POST /")) held.push(client.pause());
+    },
   });
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  t.after(() => server.close());
-  both.peers.setAddresses(new Map([[two, `http://127.0.0.1:${(server.address() as { port: number }).port}`]]));
-  await untilStreamed(both);
   isHolding = true;
   let left = 8;
   const values = Promise.all(Array.from({ length: left }, () => both.peers.request(two, large, { timeoutMs: 60_000 }).then(() => left--)));
@@ -201,16 +166,7 @@ test("a server stops under load, and another one behind the same balancer takes 
   const second = buildPeerApp(fakePeerDeps(async (envelope) => replyEnvelope(envelope.requests.map(respond))));
   const secondPort = Number(new URL(await second.listen({ host: "127.0.0.1", port: 0 })).port);
   t.after(() => second.close());
-  const balancer = createServer((near) => {
-    const far = connect(first.app.server.listening ? first.port : secondPort, "127.0.0.1");
-    near.pipe(far).pipe(near);
-    for (const socket of [near, far]) socket.on("error", () => {});
-  });
-  balancer.listen(0, "127.0.0.1");
-  await once(balancer, "listening");
-  t.after(() => balancer.close());
-  first.peers.setAddresses(new Map([[two, `http://127.0.0.1:${(balancer.address() as { port: number }).port}`]]));
-  await untilStreamed(first);
+  await streamThroughRelay(t, first, () => (first.app.server.listening ? first.port : secondPort));
   let isOver = false;
   let responded = 0;
   const load = Promise.all(

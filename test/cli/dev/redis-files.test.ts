@@ -9,9 +9,9 @@ import { asEpoxyUser, writeRedisFiles } from "../../../cli/dev/redis-files.ts";
 import { queryRedis } from "../../../proposals/store/redis/probe.ts";
 import { openRedisStore } from "../../../proposals/store/redis/store.ts";
 import { increment } from "../../proposals/store-harness.ts";
+import { noLog as log } from "../../support/log.ts";
 import { startRedis } from "../../support/redis.ts";
 
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 const linesOf = (file: string | URL) => readFileSync(file, "utf8").split("\n");
 
 test("epoxy dev runs Redis with the shipped files, apart from port, paths and passwords, and connects as the shipped user", (t) => {

@@ -9,6 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Died, type ProcessSpec, supervise } from "../../../cli/dev/supervised.ts";
 import { createWatchdog } from "../../../cli/dev/watchdog.ts";
 import { packageRoot } from "../../../cli/package-root.ts";
+import { until } from "../../support/wait.ts";
 
 type Ending = { after(run: () => unknown): void };
 
@@ -23,14 +24,6 @@ function scriptSpec(t: Ending, script: string, graceMs = 2_000): ProcessSpec {
     logFile: join(folder, "logs", "it.log"),
     graceMs,
   };
-}
-
-async function until(what: () => boolean, withinMs = 90_000): Promise<void> {
-  const deadlineMs = performance.now() + withinMs;
-  while (!what()) {
-    assert.ok(performance.now() < deadlineMs, "it took too long");
-    await sleep(20);
-  }
 }
 
 function isAlive(pid: number): boolean {
@@ -65,7 +58,7 @@ describe("a supervised process", () => {
     const first = it.pid() as number;
     const killedMs = performance.now();
     process.kill(first, "SIGKILL");
-    await until(() => restarted.length === 1);
+    await until("it has restarted", () => restarted.length === 1);
     assert.ok(performance.now() - killedMs >= 1_000);
     assert.equal(restarted[0], it.pid());
     assert.notEqual(it.pid(), first);
@@ -97,7 +90,7 @@ describe("a supervised process", () => {
       restart: false,
       onDied: (died) => deaths.push(died),
     });
-    await until(() => deaths.length === 1);
+    await until("its exit is reported", () => deaths.length === 1);
     await sleep(1_200);
     assert.equal(it.pid(), null);
     assert.deepEqual([deaths[0]?.how, deaths[0]?.tail], ["exit code 3", "a reason"]);
@@ -108,7 +101,7 @@ describe("a supervised process", () => {
     t.after(() => watchdog.end());
     const deaths: Died[] = [];
     supervise({ ...scriptSpec(t, ""), command: "no-such-program" }, { watchdog, restart: false, onDied: (died) => deaths.push(died) });
-    await until(() => deaths.length === 1);
+    await until("its exit is reported", () => deaths.length === 1);
     assert.match(deaths[0]?.how ?? "", /ENOENT/);
   });
 
@@ -117,7 +110,7 @@ describe("a supervised process", () => {
     t.after(() => watchdog.end());
     const spec = scriptSpec(t, `process.on("SIGTERM", () => undefined); console.log("deaf"); ${forever}`, 300);
     const it = supervise(spec, { watchdog, restart: true });
-    await until(() => readFileSync(spec.logFile, "utf8").includes("deaf"));
+    await until("it ignores SIGTERM", () => readFileSync(spec.logFile, "utf8").includes("deaf"));
     const pid = it.pid() as number;
     await it.stop();
     assert.equal(isAlive(pid), false);
@@ -144,5 +137,5 @@ test("the processes and the temporary folder go with the one that started them, 
   const pid = Number(chunk.toString());
   assert.ok(isAlive(pid) && existsSync(spec.logFile));
   child.kill("SIGKILL");
-  await until(() => !isAlive(pid) && !existsSync(dirname(spec.logFile)));
+  await until("the process and its folder are gone", () => !isAlive(pid) && !existsSync(dirname(spec.logFile)));
 });

@@ -14,12 +14,11 @@ import { fixedLimits } from "../../../protocol/limits.ts";
 import { createTemporal } from "../../../server/temporal/client.ts";
 import { startWorker } from "../../../server/temporal/worker.ts";
 import * as messages from "../../../workflows/messages.ts";
-import { hangTimeoutMs, until } from "../../support/wait.ts";
+import { noLog as log } from "../../support/log.ts";
+import { hangTimeoutMs, scaled, until } from "../../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts";
 import { temporal } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
-
-const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** A worker that has just started is waited for by the server, but on a busy machine not for long enough. Nothing was sent by then. */
 async function onceRequested<T>(change: () => Promise<T>): Promise<T> {
@@ -266,7 +265,7 @@ describe("activities", () => {
     assert.deepEqual([result.done, result.copied], [true, 500]);
   });
 
-  test("learn fails over to the next source, and the transfer restarts", { timeout: 50_000 }, async () => {
+  test("learn fails over to the next source, and the transfer restarts", { timeout: scaled(10_000) }, async () => {
     const { seen, replica } = learner(2);
     seen.down.add(1);
     const { learn } = createActivities({ replica, log });
