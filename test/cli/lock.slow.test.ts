@@ -12,10 +12,9 @@ import { listProcesses } from "../../cli/process-table.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { startFaultyProxy } from "../support/faulty-proxy.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
-import { eventually, until } from "../support/wait.ts";
+import { eventually, hangTimeoutMs, until } from "../support/wait.ts";
 import { spawnCli } from "./api-stub.ts";
 
-const patienceMs = 120_000;
 const hasScript = spawnSync("script", ["--version"], { encoding: "utf8" }).stdout?.includes("util-linux") === true;
 const isAlive = (pid: number): boolean => listProcesses().some((each) => each.pid === pid);
 
@@ -47,7 +46,7 @@ async function stage(t: TestContext) {
     let output = "";
     for (const stream of [child.stdout, child.stderr]) stream?.on("data", (chunk) => (output += chunk));
     const prints = async (pattern: RegExp): Promise<number> => {
-      await until(`it prints ${pattern}`, () => pattern.test(output), patienceMs).catch((error) => assert.fail(`${error}\n${output}`));
+      await until(`it prints ${pattern}`, () => pattern.test(output), hangTimeoutMs).catch((error) => assert.fail(`${error}\n${output}`));
       return Number(pattern.exec(output)?.[1]);
     };
     return { child, prints, output: () => output, code: once(child, "close").then(([code]) => code) };
@@ -85,7 +84,7 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       const holders = [lock(args), lock(args)];
       assert.deepEqual((await Promise.all(holders.map(({ prints }) => prints(/slot (\d)/)))).sort(), [0, 1]);
       const waiter = lock(["--owner", "third", ...args]);
-      await eventually("it waits", patienceMs, async () => (await client.lockStatus("pool")).waiters.length > 0);
+      await eventually("it waits", hangTimeoutMs, async () => (await client.lockStatus("pool")).waiters.length > 0);
       const status = epoxy(["lock-status", "pool"]);
       assert.equal(await status.code, 0);
       for (const { output } of holders) assert.ok(status.output().includes(/lease (\w+)/.exec(output())?.[1] as string));

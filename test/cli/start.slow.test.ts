@@ -22,8 +22,6 @@ type LogLine = {
   readonly output?: string;
 };
 
-const until = (what: string, holds: () => boolean | Promise<boolean>) => eventually(what, hangTimeoutMs, async () => holds());
-
 async function setUp(t: TestContext, more: object = {}) {
   // The ports stay unused for seconds, so they are neither ephemeral ones nor those of a test cluster.
   const base = (await freeBase()) + 150;
@@ -73,33 +71,39 @@ test("a service from a late store to its shutdown", async (t) => {
   const service = start(t, "--config", config, "--shutdown-delay-ms", "3600000");
   const health = async (...flags: string[]) => (await runCli(["health", "--config", config, "--timeout", "60", ...flags])).code;
   const untilUp = () =>
-    until("both serve", async () => (await server("/readyz?exclude=joining")) === 200 && (await worker("/healthz")) === 200);
+    eventually(
+      "both serve",
+      hangTimeoutMs,
+      async () => (await server("/readyz?exclude=joining")) === 200 && (await worker("/healthz")) === 200,
+    );
 
   await t.test("SIGHUP does not kill a child that is loading, and a store that is down leads to a retry", async () => {
-    await until("the children are spawned", () => service.pidsOf("worker").length > 0);
+    await eventually("the children are spawned", hangTimeoutMs, () => service.pidsOf("worker").length > 0);
     service.signal("SIGHUP");
     const exits = () => service.log().filter(({ msg }) => msg.includes("will be restarted"));
-    await until("both have failed", () => new Set(exits().map(({ child }) => child)).size === 2);
+    await eventually("both have failed", hangTimeoutMs, () => new Set(exits().map(({ child }) => child)).size === 2);
     for (const { error = "" } of exits()) assert.match(error, /^Redis at unix:.* cannot be reached/);
     assert.equal(await health("--live"), 1);
     await startStore();
     await untilUp();
-    await until("the server has reported its start", () => service.log().some(({ msg }) => msg === "epoxy server is up"));
+    await eventually("the server has reported its start", hangTimeoutMs, () =>
+      service.log().some(({ msg }) => msg === "epoxy server is up"),
+    );
     assert.deepEqual([await health("--live"), await health()], [0, 1]);
-    await until("it is healthy as a joining datacenter", async () => (await health("--allow-joining")) === 0);
+    await eventually("it is healthy as a joining datacenter", hangTimeoutMs, async () => (await health("--allow-joining")) === 0);
   });
 
   await t.test("a killed worker is replaced, and the server keeps running", async () => {
     const [servers, workers] = [service.pidsOf("server"), service.pidsOf("worker")];
     process.kill(workers.at(-1) as number, "SIGKILL");
-    await until("it is restarted", () => service.pidsOf("worker").length > workers.length);
+    await eventually("it is restarted", hangTimeoutMs, () => service.pidsOf("worker").length > workers.length);
     await untilUp();
     assert.deepEqual(service.pidsOf("server"), servers);
   });
 
   await t.test("SIGTERM starts the delay, and a second SIGTERM stops them", async () => {
     service.signal("SIGTERM");
-    await until("it drains", () => service.log().some(({ msg }) => msg.includes("shutdown delay")));
+    await eventually("it drains", hangTimeoutMs, () => service.log().some(({ msg }) => msg.includes("shutdown delay")));
     // As a service manager does that signals every process. That must not count as a second signal.
     process.kill(service.pidsOf("server").at(-1) as number, "SIGTERM");
     assert.deepEqual([await health("--allow-joining"), await health("--live"), await worker("/healthz")], [1, 0, 200]);
@@ -115,16 +119,16 @@ test("SIGHUP reloads both children, and they do not outlive a killed supervisor"
   const { startStore, config, configure, settings, server, worker } = await setUp(t);
   await startStore();
   const service = start(t, "--config", config);
-  await until("both serve", async () => (await server("/healthz")) === 200 && (await worker("/healthz")) === 200);
+  await eventually("both serve", hangTimeoutMs, async () => (await server("/healthz")) === 200 && (await worker("/healthz")) === 200);
   // A change of the file causes this warning once, and each SIGHUP repeats it.
   const warnings = (role: string) => service.log().filter((line) => line.role === role && line.msg.includes("only after a restart")).length;
   configure({ ...settings, logLevel: "debug" });
-  await until("both have seen the change", () => warnings("server") === 1 && warnings("worker") === 1);
+  await eventually("both have seen the change", hangTimeoutMs, () => warnings("server") === 1 && warnings("worker") === 1);
   service.signal("SIGHUP");
-  await until("both have reloaded", () => warnings("server") === 2 && warnings("worker") === 2);
+  await eventually("both have reloaded", hangTimeoutMs, () => warnings("server") === 2 && warnings("worker") === 2);
   service.signal("SIGKILL");
   const children = [...service.pidsOf("server"), ...service.pidsOf("worker")];
-  await until("the children have exited", () => !children.some(isRunning));
+  await eventually("the children have exited", hangTimeoutMs, () => !children.some(isRunning));
 });
 
 for (const command of ["start", "server"])
@@ -147,7 +151,11 @@ for (const command of ["start", "server"])
     const untilAccepted = async (token: string) => {
       for (const listen of command === "start" ? [settings.apiListen, settings.metricsListen] : [settings.apiListen]) {
         const request = () => fetch(`http://${listen}/metrics`, { headers: { authorization: `Bearer ${token}` } }).catch(() => null);
-        await until(`${listen} accepts ${token}`, async () => child.exitCode !== null || (await request())?.status === 200);
+        await eventually(
+          `${listen} accepts ${token}`,
+          hangTimeoutMs,
+          async () => child.exitCode !== null || (await request())?.status === 200,
+        );
         assert.equal(child.exitCode, null, log);
       }
     };
@@ -158,7 +166,7 @@ for (const command of ["start", "server"])
     const pids = () => [...log.matchAll(/"child":"server","childPid":(\d+)/g)].map(([, pid]) => Number(pid));
     const count = pids().length;
     process.kill(pids().at(-1) as number, "SIGKILL");
-    await until("the server is restarted", () => pids().length > count);
+    await eventually("the server is restarted", hangTimeoutMs, () => pids().length > count);
     await untilAccepted("the-token-from-a-pipe");
   });
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { freeBase, isRunning, launcher } from "../support/cluster.ts";
-import { eventually, hangTimeoutMs } from "../support/wait.ts";
+import { eventually, hangTimeoutMs, scaled } from "../support/wait.ts";
 
 const cases: { signal: NodeJS.Signals; isUp: boolean; left: number }[] = [
   { signal: "SIGINT", isUp: true, left: 0 },
@@ -30,7 +30,7 @@ for (const { signal, isUp, left } of cases) {
     child.stderr.on("data", (chunk) => (said += chunk));
     const ended = once(child, "exit");
     const state = () => join(temporary, readdirSync(temporary).find((name) => name.startsWith("epoxy-bench-")) ?? "", "dev.json");
-    await eventually("it is so far", 100_000, () => (isUp ? said.includes("runs: 1") : existsSync(state())));
+    await eventually("the benchmark has started", scaled(100_000), () => (isUp ? said.includes("runs: 1") : existsSync(state())));
     const { pid } = JSON.parse(readFileSync(state(), "utf8")) as { pid: number };
     child.kill(signal);
     assert.deepEqual(await ended, signal === "SIGKILL" ? [null, signal] : [1, null]);

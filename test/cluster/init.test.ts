@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { runCli } from "../cli/api-stub.ts";
-import { apiAt, bodyOf } from "../support/api.ts";
+import { apiAt, bodyOf, untilServing } from "../support/api.ts";
 import { freeBase, launcher } from "../support/cluster.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
@@ -57,20 +57,18 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
     return stdout;
   };
   const reserve = async (at, owner: string) => (await at.api.put("unique", owner, { headers: { "if-none-match": "*" } })).status;
-  // After a stall of the machine, a datacenter refuses requests until it has reached its store and a quorum again.
-  const retried = (what: string, step: () => Promise<unknown>) => eventually(what, hangTimeoutMs, () => step().then(() => true), 500);
   const hasMembers = (at, expected: readonly string[]) =>
-    retried("it knows the members", async () => {
+    eventually("it knows the members", hangTimeoutMs, async () => {
       const { replicas } = bodyOf(await at.api.request("GET", "/v1/cluster"), 200);
       assert.deepEqual(
         replicas.map(({ id, name, status }) => `${id} ${name} ${status}`),
         expected,
       );
+      return true;
     });
   const ownerAt = async (at) => {
-    let owner: string | null = null;
-    await retried("the key is read", async () => (owner = await at.api.value("unique")));
-    return owner;
+    await untilServing(at.api);
+    return at.api.value("unique");
   };
 
   await t.test("a run in each datacenter, begun before any of them is up, forms one cluster", async () => {
@@ -80,7 +78,7 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
     assert.equal(new Set(responses.map(({ clusterId }) => clusterId)).size, 1);
     for (const { api } of all) await eventually("it serves", hangTimeoutMs, () => api.isReady());
     await hasMembers(tokyo, ["1 lima active", "2 paris active", "3 tokyo active"]);
-    await retried("the key is written", () => succeeds(epoxy(paris, "put", "unique", "paris")));
+    await succeeds(epoxy(paris, "put", "unique", "paris"));
   });
 
   await t.test("the coordinator's datacenter loses its disk, and serves nothing although init runs again", async () => {
@@ -98,13 +96,12 @@ test("a cluster is formed, loses the coordinator's disk, and is restored from a 
     // The same command again only follows the change.
     await eventually("the change is done", hangTimeoutMs, async () => (await rejoin("--wait")).code === 0);
     for (const at of all) await hasMembers(at, ["2 paris active", "3 tokyo active", "4 lima active"]);
-    await eventually("it serves", hangTimeoutMs, () => lima.api.isReady());
     assert.equal(await ownerAt(lima), "paris");
   });
 
   await t.test("init begins a new cluster with a restored backup, in the same Temporal", async () => {
     const backup = join(lima.folder(), "epoxy.backup");
-    await retried("the backup is taken", () => succeeds(epoxy(lima, "backup", backup)));
+    await succeeds(epoxy(lima, "backup", backup));
     await Promise.all([paris.loseDisk(), tokyo.loseDisk()]);
     await succeeds(runCli(["restore", backup, "--store", tokyo.store()]));
     await lima.loseDisk();

@@ -8,12 +8,10 @@ import { writeCertificates } from "../../cli/dev/certificates.ts";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
 import { spawnCli } from "../cli/api-stub.ts";
-import { type ApiResponse, bodyOf, NoResponse } from "../support/api.ts";
+import { type ApiResponse, bodyOf, NoResponse, untilServing } from "../support/api.ts";
 import { freeBase, isRunning, startCluster, type TestCluster } from "../support/cluster.ts";
 import { dataRoot } from "../support/data-root.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
-
-const readyMs = 300_000;
 
 describe("three datacenters", () => {
   let cluster: TestCluster | null = null;
@@ -23,12 +21,12 @@ describe("three datacenters", () => {
   };
   const again = async () => {
     const { folder, port } = running();
-    cluster = await startCluster({ data: folder, port, readyMs });
+    cluster = await startCluster({ data: folder, port });
   };
   after(() => cluster?.end());
 
   test("dev prints its line when all of them vote and are ready", async (t) => {
-    cluster = await startCluster({ tls: true, readyMs });
+    cluster = await startCluster({ tls: true });
     t.diagnostic(`ready after ${Math.round(cluster.startedMs)} ms`);
     const { view, port } = cluster;
     assert.deepEqual(
@@ -66,11 +64,7 @@ describe("three datacenters", () => {
     assert.equal(event("server")?.datacenter, 2);
     assert.equal(event("redis")?.datacenter, 3);
     assert.deepEqual([isRunning(server), isRunning(redis)], [false, false]);
-    await eventually(
-      "dc-2 and dc-3 are ready",
-      hangTimeoutMs,
-      async () => (await running().api(2).isReady()) && (await running().api(3).isReady()),
-    );
+    await untilServing(...[1, 2, 3].map((i) => running().api(i)));
     bodyOf(await running().api(3).put("after a restart", "yes"), 200);
     assert.equal(await running().api(2).value("after a restart"), "yes");
   });
@@ -142,7 +136,7 @@ test("dev that cannot write a datacenter's folder ends, and what it had started 
   t.after(() => rmSync(data, { recursive: true, force: true }));
   writeFileSync(join(data, "dc-2"), "a file, no folder");
   const port = await freeBase();
-  await assert.rejects(startCluster({ data, port, readyMs }), /ended with code 1:.*dc-2/s);
+  await assert.rejects(startCluster({ data, port }), /ended with code 1:.*dc-2/s);
   for (const left of [port + 1, port + 12]) assert.equal(await portIsTaken(left), false, `somebody listens on ${left}`);
 });
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { type Api, bodyOf } from "../support/api.ts";
+import { type Api, bodyOf, untilServing } from "../support/api.ts";
 import { launcher, startCluster, type TestCluster } from "../support/cluster.ts";
 import { startDatacenter, type TestDatacenter } from "../support/datacenter.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
@@ -92,9 +92,7 @@ describe("members", () => {
     assert.ok([503, 504].includes(response.status), `two of four responded ${response.status} ${response.text}`);
     cluster.resume(2);
     cluster.resume(3);
-    await eventually("all are ready", hangTimeoutMs, async () =>
-      (await Promise.all([1, 2, 3].map((i) => cluster.api(i).isReady()))).every(Boolean),
-    );
+    await untilServing(...[1, 2, 3].map((i) => cluster.api(i)), (fourth as TestDatacenter).api);
   });
 
   test("one is removed through a datacenter that is not the coordinator's, while all write", async () => {
@@ -160,7 +158,7 @@ describe("members", () => {
       [old.apiUrl, fourth.apiUrl],
       [old.peerUrl, fourth.peerUrl],
     ]);
-    await eventually("dc-2 reaches it", hangTimeoutMs, () => cluster.api(2).isReady());
+    await untilServing(cluster.api(2), fourth.api);
     bodyOf(await cluster.api(2).put("moved", "yes"), 200);
     assert.equal(await fourth.api.value("moved"), "yes");
   });

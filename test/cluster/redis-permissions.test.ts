@@ -30,10 +30,10 @@ describe("a Redis ACL without the lease prefix", () => {
   const post = (datacenter: number, path: string, body: object) =>
     cluster.api(datacenter).request("POST", path, { headers: json, body: JSON.stringify(body) });
   const grant = (datacenter: number) => post(datacenter, "/v1/leases", { ttlMs: 600_000 });
-  const until = (what: string, isSo: () => Promise<boolean>) => eventually(what, 2 * hangTimeoutMs, isSo);
   const untilLogged = (datacenter: number, pattern: RegExp) =>
-    until(`${pattern} is logged`, async () => pattern.test(cluster.log(`dc-${datacenter}-server`, 1_000)));
-  const untilGranted = (datacenter: number) => until("a lease is granted", async () => (await grant(datacenter)).status === 200);
+    eventually(`${pattern} is logged`, hangTimeoutMs, async () => pattern.test(cluster.log(`dc-${datacenter}-server`, 1_000)));
+  const untilGranted = (datacenter: number) =>
+    eventually("a lease is granted", hangTimeoutMs, async () => (await grant(datacenter)).status === 200);
 
   test("servers and workers connect as the shipped user, and Redis refuses none of their commands", async () => {
     const clients = `${await redis(1, "CLIENT", "LIST")}`.split("\n").filter((line) => line.includes("user=epoxy"));
@@ -45,10 +45,14 @@ describe("a Redis ACL without the lease prefix", () => {
     await redis(2, "ACL", "SETUSER", "epoxy", ...OLD_KEY_RULES);
     await redis(2, "ACL", "SAVE");
     cluster.signal("SIGKILL", 2, "server");
-    await until("it has restarted", async () => cluster.restarted.length > 0 && (await cluster.api(2).isReady()));
+    await eventually("it has restarted", hangTimeoutMs, async () => cluster.restarted.length > 0 && (await cluster.api(2).isReady()));
     await untilLogged(2, /The Redis user epoxy lacks ~l:\*.*'ACL SETUSER epoxy ~l:\*'/);
     assert.match((await cluster.api(2).request("GET", "/readyz")).text, /"ready":true.*"warnings":\["The Redis user epoxy lacks ~l:\*/);
-    await until("a key is written", async () => (await cluster.api(2).request("PUT", "/v1/kv/plain", { body: "1" })).status === 200);
+    await eventually(
+      "a key is written",
+      hangTimeoutMs,
+      async () => (await cluster.api(2).request("PUT", "/v1/kv/plain", { body: "1" })).status === 200,
+    );
   });
 
   test("doctor names the permission and the command, from another datacenter and from the Redis URL", async () => {

@@ -10,12 +10,13 @@ import { promisify } from "node:util";
 import { freeBase } from "../support/cluster.ts";
 import { runDev, temporaryFolder } from "../support/dev-process.ts";
 import { blocksOf, repository } from "../support/doc-blocks.ts";
+import { scaled } from "../support/wait.ts";
 import { temporalCli } from "../workflows/support/temporal.ts";
 
 const page = "docs/tutorial.md";
 const run = promisify(execFile);
-/** Only guards against a hang. */
-const blockTimeoutMs = 400_000;
+/** A block may start a datacenter and wait until it votes. */
+const blockTimeoutMs = scaled(120_000);
 
 test("the tutorial works as written", async (t) => {
   const port = await freeBase();

@@ -13,7 +13,7 @@ import { createClient } from "../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { bodyOf } from "../support/api.ts";
 import { type Part, startCluster, type TestCluster } from "../support/cluster.ts";
-import { eventually, hangTimeoutMs } from "../support/wait.ts";
+import { eventually, hangTimeoutMs, scaled } from "../support/wait.ts";
 
 const clients = 6;
 /** Between two requests of one client. */
@@ -59,7 +59,7 @@ describe("two builds side by side", () => {
   }
 
   test("every process is restarted under load, to the newer build and back and forth again, without one failed request", {
-    timeout: 1_200_000,
+    timeout: scaled(480_000),
   }, async (t) => {
     const written = new Map<string, string>();
     const failures: string[] = [];

@@ -13,9 +13,10 @@ import { restoreInto } from "../support/restore.ts";
 import { createMemoryCluster, formed } from "../support/steady-cluster.ts";
 import { useSteadyTimeouts } from "../support/steady-server.ts";
 import type { MemoryCluster } from "../support/virtual-cluster.ts";
+import { scaled } from "../support/wait.ts";
 
 /** With an empty cache, Go first compiles its standard library and the generator. */
-export const hangTimeoutMs = 900_000;
+const scriptTimeoutMs = scaled(900_000);
 
 export const withoutPython =
   outputOf("python3", "-c", "import sys, ensurepip; assert sys.version_info >= (3, 11)") === null &&
@@ -46,7 +47,7 @@ export function workFolder(t: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-generated-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const run = (script: string): Promise<string> =>
-    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], { cwd: folder, timeout: hangTimeoutMs, signal: t.signal }).then(
+    promisify(execFile)("bash", ["-eo", "pipefail", "-c", script], { cwd: folder, timeout: scriptTimeoutMs, signal: t.signal }).then(
       ({ stdout }) => stdout,
       ({ message, stdout }: Error & { stdout: string }) => assert.fail(`${message}\n${stdout}`),
     );

@@ -4,7 +4,7 @@ import { describe, test } from "node:test";
 import { increment } from "../proposals/store-harness.ts";
 import { noPatroni, startPatroni } from "../support/patroni.ts";
 import { startLoad } from "./load.ts";
-import { acceptTimeline, formReplicas } from "./replicas.ts";
+import { acceptTimeline, formReplicas, retryNoQuorum } from "./replicas.ts";
 import { assertRefusedAtStart, newReplica, openStore, refusals, retried, stopAfter } from "./stores.ts";
 
 // Both mostly wait for Patroni.
@@ -40,9 +40,9 @@ describe("under Patroni", { skip: noPatroni, concurrency: true }, () => {
       assert.match((await acceptTimeline(urls[number])).stdout, /^Accepted timeline \d+ in place of 1\./);
       await start(number);
     }
-    assert.equal(await read(3), "before");
+    assert.equal(await retryNoQuorum(() => read(3)), "before");
     await write(3, "after");
-    assert.equal(await read(2), "after");
+    assert.equal(await retryNoQuorum(() => read(2)), "after");
     assert.equal(await retried(() => trusting.transact(increment("n"))), 0, "failover=storage needs no command");
   });
 });

@@ -37,13 +37,13 @@ export async function formReplicas(t: Test, urls: Readonly<Record<number, string
     cluster,
     stop,
     start,
-    write: (number: number, value: string) => served(() => cluster.propose(number, set("k", value))),
-    read: (number: number) => served(() => cluster.read(number, "k")),
+    write: (number: number, value: string) => retried(() => cluster.propose(number, set("k", value))),
+    read: (number: number) => retried(() => cluster.read(number, "k")),
   };
 }
 
-/** Repeats a request while the replica lacks a quorum or is not ready, which both mean that it had no effect. */
-function served<T>(request: () => Promise<T>): Promise<T> {
+/** Retries a request that gets `noQuorum`, and so had no effect. Only for a test that has taken a majority down. */
+export function retryNoQuorum<T>(request: () => Promise<T>): Promise<T> {
   return retried(() =>
     request().catch((error) => Promise.reject(error.code === "noQuorum" ? new EpoxyError("notReady", error.message) : error)),
   );

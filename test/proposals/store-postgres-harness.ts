@@ -5,16 +5,15 @@ import { inspectPostgres, type PostgresInspector } from "../../proposals/store/p
 import { bytea, rowOf } from "../../proposals/store/postgres/layout.ts";
 import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import { withParameters } from "../support/postgres-admin.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 import type { Harness } from "./store-harness.ts";
 
-/** The timeouts guard against a hang only. */
-const HANG_MS = 120_000;
 export const quietOptions = {
   processId: "p",
   log: { debug() {}, info() {}, warn() {}, error() {} },
-  commandTimeoutMs: HANG_MS,
-  resendMs: HANG_MS,
-  connectMs: HANG_MS,
+  commandTimeoutMs: hangTimeoutMs,
+  resendMs: hangTimeoutMs,
+  connectMs: hangTimeoutMs,
 };
 
 export type PostgresHarness = Omit<Harness, "open"> & {
@@ -28,7 +27,7 @@ export type PostgresHarness = Omit<Harness, "open"> & {
 export function postgresHarness(base: string): PostgresHarness {
   const schema = `epoxy_test_${randomBytes(6).toString("hex")}`;
   const url = withParameters(base, { schema });
-  const { query } = inspectPostgres(url, HANG_MS);
+  const { query } = inspectPostgres(url, hangTimeoutMs);
   const stores: DatabaseStore[] = [];
   return {
     schema,

@@ -16,7 +16,7 @@ export type Sessions = {
   cut(): void;
 };
 
-const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds, 120_000);
+const waitFor = (holds: () => boolean | Promise<boolean>) => until(`${holds}`, holds);
 const versionOf = async (store: DatabaseStore, key: string) => (await store.read("value", [key]))[0]?.version ?? 0;
 const outcomeOf = (transaction: Promise<unknown>) =>
   transaction.then(

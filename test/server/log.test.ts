@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { closeSync, existsSync, openSync } from "node:fs";
 import { test } from "node:test";
+import { hangTimeoutMs } from "../support/wait.ts";
 
 test("a full disk under the log loses lines, and not the process", { skip: !existsSync("/dev/full") }, () => {
   const full = openSync("/dev/full", "w");
@@ -15,7 +16,7 @@ test("a full disk under the log loses lines, and not the process", { skip: !exis
   const { stdout, status } = spawnSync(process.execPath, ["--import", "tsx", "--input-type=module", "-e", text], {
     stdio: ["ignore", "pipe", full],
     encoding: "utf8",
-    timeout: 120_000,
+    timeout: hangTimeoutMs,
     killSignal: "SIGKILL",
   });
   closeSync(full);

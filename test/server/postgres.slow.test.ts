@@ -55,7 +55,6 @@ after(async () => {
 });
 
 const epoxy = (...args: string[]) => runCli(args, { env: unset });
-const until = (what: string, holds: () => boolean | Promise<boolean>) => eventually(what, hangTimeoutMs, holds, 200);
 const asAdmin = (sql: string) => inspectPostgres(postgres.adminUrl, hangTimeoutMs).query(sql);
 const overTls = (schema: string, ca = "ca.pem") => `${postgres.url}?schema=${schema}&sslmode=verify-full&sslrootcert=${inFolder(ca)}`;
 
@@ -90,7 +89,9 @@ async function spawnServer(t: TestContext, store: string, ...flags: string[]) {
 /** Starts a cluster of one datacenter. */
 async function startServer(t: TestContext, store: string) {
   const server = await spawnServer(t, store, "--bootstrap");
-  await until("the server is ready", server.isReady).catch((error: Error) => assert.fail(`${error.message}\n${server.log()}`));
+  await eventually("the server is ready", hangTimeoutMs, server.isReady).catch((error: Error) =>
+    assert.fail(`${error.message}\n${server.log()}`),
+  );
   return server;
 }
 
@@ -158,26 +159,28 @@ test("a server on PostgreSQL", async (t) => {
       await asAdmin(`DO $$ BEGIN FOR i IN 0..${SNAPSHOT_AGE} LOOP
         PERFORM set_config('synchronous_commit', 'off', true), pg_current_xact_id(); COMMIT; END LOOP; END $$`);
       assert.match(await doctor("--store", url), /^BAD\tPostgreSQL\t.*snapshot/m);
-      await until("the server reports it", async () => /^BAD\tdatacenter 1 \(dc-1\) PostgreSQL\t.*snapshot/m.test(await doctor()));
+      await eventually("the server reports it", hangTimeoutMs, async () =>
+        /^BAD\tdatacenter 1 \(dc-1\) PostgreSQL\t.*snapshot/m.test(await doctor()),
+      );
       assert.ok((await metric("epoxy_store_oldest_snapshot_age_transactions")) > SNAPSHOT_AGE);
       assert.ok(await server.isReady());
     } finally {
       await holder.end();
     }
-    await until("the warning ends", () => server.log().includes("the warnings about PostgreSQL no longer apply"));
+    await eventually("the warning ends", hangTimeoutMs, () => server.log().includes("the warnings about PostgreSQL no longer apply"));
     assert.equal(server.log().match(/^.*"level":40.*snapshot/gm)?.length, 1, server.log());
   });
 
   await t.test("is not ready while PostgreSQL is down or unsafe, and says why", async () => {
     await postgres.kill();
-    await until("it reports the outage", async () => /"PostgreSQL cannot be reached/.test(await server.get("/readyz")));
+    await eventually("it reports the outage", hangTimeoutMs, async () => /"PostgreSQL cannot be reached/.test(await server.get("/readyz")));
     assert.equal(await metric("epoxy_store_writable"), 0);
     await postgres.restart({ fsync: "off" });
-    await until("it reports the setting", async () => /fsync/.test(await server.get("/readyz")));
+    await eventually("it reports the setting", hangTimeoutMs, async () => /fsync/.test(await server.get("/readyz")));
     assert.match(await doctor("--store", url), /^BAD\tPostgreSQL\t.*fsync/m);
     await postgres.restart();
-    await until("it is ready again", server.isReady);
-    await until("it logs that", () => server.log().includes("PostgreSQL keeps what it acknowledges again"));
+    await eventually("it is ready again", hangTimeoutMs, server.isReady);
+    await eventually("it logs that", hangTimeoutMs, () => server.log().includes("PostgreSQL keeps what it acknowledges again"));
     assert.ok(server.log().includes(`"store":"postgres://127.0.0.1:${postgres.port}/epoxy?schema=served"`), server.log());
     assert.doesNotMatch(server.log(), /redis/i);
     assert.ok(!server.log().includes(`:${new URL(url).password}@`));
@@ -237,15 +240,15 @@ test("without a connection for scans, a server warns, serves, and still finds an
   await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT 2");
   await asAdmin("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'");
   const warning = /cannot check .*PostgreSQL has no free connection.*CONNECTION LIMIT of the role or database/;
-  await until("it is ready, and warns", async () => warning.test(`${(await readiness()).warnings}`));
+  await eventually("it is ready, and warns", hangTimeoutMs, async () => warning.test(`${(await readiness()).warnings}`));
   assert.match(server.log(), warning);
 
   t.after(() => alterSystem(postgres, "fsync", "on"));
   await alterSystem(postgres, "fsync", "off");
-  await until("it names the setting", async () => /has fsync off/.test(`${(await readiness()).reasons}`));
+  await eventually("it names the setting", hangTimeoutMs, async () => /has fsync off/.test(`${(await readiness()).reasons}`));
   await alterSystem(postgres, "fsync", "on");
-  await until("it is ready again", server.isReady);
+  await eventually("it is ready again", hangTimeoutMs, server.isReady);
 
   await asAdmin("ALTER ROLE epoxy CONNECTION LIMIT -1");
-  await until("the warning ends", async () => !warning.test(`${(await readiness()).warnings}`));
+  await eventually("the warning ends", hangTimeoutMs, async () => !warning.test(`${(await readiness()).warnings}`));
 });

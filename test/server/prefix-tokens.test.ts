@@ -11,6 +11,7 @@ import { loadSettings } from "../../server/settings/settings.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
 import { servedCluster } from "../support/served-cluster.ts";
 import { until } from "../support/steady-cluster.ts";
+import { scaled } from "../support/wait.ts";
 import { fakeApp, silentLog } from "./fake-replica.ts";
 
 const file = {
@@ -212,7 +213,10 @@ test("a revoked token ends its watches, and the others go on", async (t) => {
   const now = live<readonly ApiToken[]>(tokens);
   const { places } = await servedCluster(t, { tokens: now });
   const watch = (token: string) =>
-    fetch(`${places[0].apiUrl}/v1/watch?prefix=a/`, { headers: { authorization: `Bearer ${token}` }, signal: AbortSignal.timeout(20_000) });
+    fetch(`${places[0].apiUrl}/v1/watch?prefix=a/`, {
+      headers: { authorization: `Bearer ${token}` },
+      signal: AbortSignal.timeout(scaled(20_000)),
+    });
   const opened = await watch(teamA);
   assert.equal(opened.status, 200);
   now.set(tokens.slice(0, 1));

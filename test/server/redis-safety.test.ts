@@ -7,7 +7,7 @@ import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";
 import { startWire } from "../proposals/store-redis-wire.ts";
 import { startRedis } from "../support/redis.ts";
-import { eventually, hangTimeoutMs } from "../support/wait.ts";
+import { until } from "../support/wait.ts";
 
 const EVERY_MS = 5;
 
@@ -28,7 +28,6 @@ test("a Redis at its maxmemory: not ready, with the reason and one line, until i
   const bars: (string | null)[] = [];
   const safetyCheck = createSafetyCheck(log as never, "Redis", (why) => void bars.push(why));
   const said = () => storeProblems({ store, safetyCheck, replica: { report: () => ({ problems: [] }) } } as never);
-  const until = (what: string, isSo: () => boolean) => eventually(what, hangTimeoutMs, async () => isSo());
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
   await until("it was looked at", () => bars.length > 0);
   assert.deepEqual(said(), []);
@@ -65,7 +64,6 @@ test("a check that cannot run is a warning while Redis is reachable, and the oth
     await store.close().then(wire.close);
   });
   const safetyCheck = createSafetyCheck(log as never, "Redis", () => undefined);
-  const until = (what: string, isSo: () => boolean) => eventually(what, hangTimeoutMs, async () => isSo());
   wire.refuses = true;
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
   await until("it warns", () => safetyCheck.failures().length > 0);

@@ -20,7 +20,6 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { fakeReplica, silentLog as log } from "./fake-replica.ts";
 
-const until = (what: string, holds: () => boolean | Promise<boolean>) => eventually(what, hangTimeoutMs, holds);
 const [first, second] = ["first/?#%@ password", "second/?#%@ password"];
 
 /** @param setPassword changes the password in the database, and closes the connections of Epoxy's user */
@@ -32,9 +31,13 @@ async function rotate(t: TestContext, url: string, setPassword: (password: strin
   try {
     await store.transact(increment("n"));
     await setPassword(second);
-    await until("the old password is refused", () => !store.reachable() && store.whyUnusable().includes("refuses the user or password"));
+    await eventually(
+      "the old password is refused",
+      hangTimeoutMs,
+      () => !store.reachable() && store.whyUnusable().includes("refuses the user or password"),
+    );
     assert.deepEqual(await reload({ EPOXY_STORE_PASSWORD_FILE: `${second}\n` }), []);
-    await until("the store has reconnected", store.reachable);
+    await eventually("the store has reconnected", hangTimeoutMs, store.reachable);
     await store.transact(increment("n"));
     assert.equal((await store.read("value", ["n"]))[0]?.version, 2);
   } finally {
@@ -43,7 +46,7 @@ async function rotate(t: TestContext, url: string, setPassword: (password: strin
   const { places } = await servedCluster(t);
   const files = secretVolume(t, { EPOXY_STORE_FILE: url, EPOXY_STORE_PASSWORD_FILE: second }).environment;
   const env = { ...files, EPOXY_STORE: "", EPOXY_TOKEN: adminToken };
-  await until("doctor logs in with the same files", async () =>
+  await eventually("doctor logs in with the same files", hangTimeoutMs, async () =>
     (await runCli(["doctor", "--api", places[0].apiUrl], { env })).stdout.includes("keeps what it acknowledges"),
   );
 }
@@ -94,7 +97,7 @@ test("the server's client and the worker send Temporal's new API key", async (t)
   });
   for (const key of ["first", "second"]) {
     assert.deepEqual(await reload({ TEMPORAL_API_KEY_FILE: `${key}\n` }), []);
-    await until(`every connection sends the ${key} key`, async () => {
+    await eventually(`every connection sends the ${key} key`, hangTimeoutMs, async () => {
       await client.workflowService.getClusterInfo({});
       return ["GetClusterInfo", "PollActivityTaskQueue", "GetSystemInfo"].every((call) => seen.has(`${call} Bearer ${key}`));
     });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { scaled } from "../support/wait.ts";
 
 test("watchers receive a change that alone exceeds the limit on unread data", async (t) => {
   const { places } = await servedCluster(t, {}, { limits: { watchUnreadBytesMax: 100_000 } });
@@ -12,7 +13,7 @@ test("watchers receive a change that alone exceeds the limit on unread data", as
   const value = "\x01".repeat(1024 * 1024);
   const keys = ["a", "b"];
   for (const key of keys) await client.put(key, value);
-  const watches = keys.map(() => client.watch({ previous: true, gapFirst: true, signal: AbortSignal.timeout(30_000) }));
+  const watches = keys.map(() => client.watch({ previous: true, gapFirst: true, signal: AbortSignal.timeout(scaled(30_000)) }));
   for (const watch of watches) await watch.next();
   await client.propose(keys.map((key) => ({ kind: "delete", key })));
   await Promise.all(

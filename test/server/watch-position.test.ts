@@ -2,11 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Key } from "../../protocol/types.ts";
+import { scaled } from "../support/wait.ts";
 import { anInstance, fakeApp, fakeChanges } from "./fake-replica.ts";
 
 /** Reads the stream until `end` matches, and closes it. */
 async function readUntil(url: string, headers: Record<string, string>, end: RegExp): Promise<string> {
-  const { body } = await fetch(`${url}/v1/watch`, { headers, signal: AbortSignal.timeout(60_000) });
+  const { body } = await fetch(`${url}/v1/watch`, { headers, signal: AbortSignal.timeout(scaled(60_000)) });
   let text = "";
   for await (const chunk of body ?? []) {
     text += Buffer.from(chunk).toString();

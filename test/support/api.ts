@@ -1,8 +1,7 @@
 /** A raw HTTP client for tests. Every status is returned as a response, a failed connection throws, and nothing is retried. */
 import { Agent, type IncomingHttpHeaders, request } from "node:http";
 import { request as requestByTls, Agent as TlsAgent } from "node:https";
-import { setTimeout as sleep } from "node:timers/promises";
-import { hangTimeoutMs } from "./wait.ts";
+import { eventually, hangTimeoutMs, scaled } from "./wait.ts";
 
 export type ApiResponse = { readonly status: number; readonly headers: IncomingHttpHeaders; readonly text: string; readonly ms: number };
 export type RequestOptions = {
@@ -38,6 +37,12 @@ export class NoResponse extends Error {
 
 export type Api = ReturnType<typeof apiAt>;
 
+/** For a request that may wait for a recovery, or behind hundreds of others. A server accepts at most 60 s. */
+export const longTimeout: RequestOptions = {
+  headers: { "epoxy-timeout-ms": `${Math.min(scaled(30_000), 60_000)}` },
+  timeoutMs: hangTimeoutMs,
+};
+
 /** By address and CA. */
 const agents = new Map<string, Agent>();
 
@@ -66,28 +71,37 @@ export function apiAt(url: string, send: typeof sendOnce = sendOnce) {
       call("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, options),
     /** The value, or null where it is absent; anything else is an error. */
     async value(key: string, mode: ReadMode = "linearizable"): Promise<string | null> {
-      // The test needs this read to succeed, so both sides get their longest timeouts.
-      const options = { headers: { "epoxy-timeout-ms": "60000" }, timeoutMs: hangTimeoutMs };
-      const read = () => call("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, options);
-      let response = await read();
-      // A server fails fast after three seconds without a quorum, which a stalled machine causes too. A client would retry.
-      for (const endMs = performance.now() + hangTimeoutMs; response.text.includes('"noQuorum"') && response.status === 503; ) {
-        if (performance.now() > endMs) break;
-        await sleep(100);
-        response = await read();
-      }
+      const response = await call("GET", `/v1/kv/${encodeURIComponent(key)}?read=${mode}`, longTimeout);
       if (response.status === 404) return null;
       if (response.status !== 200) throw new Error(`${url} GET ${key} (${mode}): ${response.status} ${response.text}`);
       return response.text;
     },
     async isReady(): Promise<boolean> {
       try {
-        return (await call("GET", "/readyz", { timeoutMs: 1_000 })).status === 200;
+        return (await call("GET", "/readyz", { timeoutMs: scaled(1_000) })).status === 200;
       } catch {
         return false;
       }
     },
   };
+}
+
+/**
+ * Waits until each server is ready and has served a linearizable read. A test calls it after a fault that it caused, and so opts in to
+ * retrying `noQuorum`. Readiness alone proves too little, because a resumed server assumes for a while that it still has its quorum.
+ */
+export async function untilServing(...apis: readonly Api[]): Promise<void> {
+  for (const api of apis) {
+    await eventually(`${api.url} serves again`, hangTimeoutMs, async () => {
+      await api.value("until-serving");
+      return api.isReady();
+    });
+  }
+}
+
+/** The code of an error response, which must have this status. */
+export function errorCodeOf(response: ApiResponse, status: number): string {
+  return bodyOf<ErrorResponse>(response, status).error.code;
 }
 
 /** Parses the JSON body. @throws Error with the response if it has another status */
@@ -102,7 +116,7 @@ export function sendOnce(
   url: string,
   method: string,
   path: string,
-  { body, headers = {}, timeoutMs = 20_000, ca = "" }: RequestOptions,
+  { body, headers = {}, timeoutMs = scaled(20_000), ca = "" }: RequestOptions,
 ): Promise<ApiResponse> {
   const startMs = performance.now();
   const { hostname, port, protocol } = new URL(url);

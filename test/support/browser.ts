@@ -4,10 +4,9 @@ import { mkdirSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { type Browser, launch, type Page } from "puppeteer-core";
 import { findChromium } from "../../scripts/tools.mjs";
+import { hangTimeoutMs } from "./wait.ts";
 
 const screenshots = fileURLToPath(new URL("../screenshots/", import.meta.url));
-/** Guards against a hang only: a slow machine must not look like a fault. */
-const pageMs = 180_000;
 
 /** For `skip`: false where there is a browser, else why the test cannot run. */
 export const noBrowser: string | false = findChromium() === null ? "Chromium is missing: npm run setup -- --test-tools installs it" : false;
@@ -29,7 +28,11 @@ export async function startBrowser(): Promise<Browser> {
   const executablePath = findChromium();
   assert.ok(executablePath !== null, "Chromium is missing");
   // As root, and in containers, there is no sandbox to be had; the pages are our own.
-  return launch({ executablePath, timeout: pageMs, args: ["--no-sandbox", "--disable-dev-shm-usage", "--force-color-profile=srgb"] });
+  return launch({
+    executablePath,
+    timeout: hangTimeoutMs,
+    args: ["--no-sandbox", "--disable-dev-shm-usage", "--force-color-profile=srgb"],
+  });
 }
 
 /** Opens `url` and waits for it to load. */
@@ -51,11 +54,11 @@ export async function openPage(
   });
   await page.setViewport({ width: given.width ?? 1280, height: given.height ?? 800 });
   await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: given.dark === true ? "dark" : "light" }]);
-  await page.goto(url, { timeout: pageMs });
+  await page.goto(url, { timeout: hangTimeoutMs });
   return {
     page,
     complaints: () => complaints,
-    async until(what, condition, timeoutMs = pageMs) {
+    async until(what, condition, timeoutMs = hangTimeoutMs) {
       // Puppeteer stops polling if the first evaluation throws.
       const guarded = `(async () => (${condition}))().catch((error) => void (globalThis.waitError = error))`;
       try {

@@ -11,6 +11,7 @@ import type { ClusterView } from "../../cli/dev/view.ts";
 import { type Api, apiAt, sendOnce } from "./api.ts";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
+import { hangTimeoutMs, scaled } from "./wait.ts";
 
 export const launcher = fileURLToPath(new URL("../../cli/epoxy.mjs", import.meta.url));
 const firstPort = 17_000;
@@ -18,7 +19,6 @@ const portStep = 200;
 const portsEach = 120;
 /** All ranges are below the ephemeral ports. */
 const portRanges = 70;
-const stopMs = 120_000;
 
 export type TestClusterOptions = {
   readonly datacenters?: number;
@@ -69,7 +69,7 @@ export type TestCluster = {
 
 /** Resolves when the cluster is ready. @throws Error with what `epoxy dev` said when it is not in time */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  const { datacenters = 3, servers = 1, readyMs = 300_000 } = options;
+  const { datacenters = 3, servers = 1, readyMs = scaled(120_000) } = options;
   const folder = options.data ?? mkdtempSync(join(dataRoot, "epoxy-cluster-"));
   if (options.data === undefined) deleteAtExit(folder);
   const port = options.port ?? (await freeBase());
@@ -141,7 +141,7 @@ function handleOf(running: Running): TestCluster {
     const all = family();
     child.kill("SIGTERM");
     const timeout = new AbortController();
-    const code = await Promise.race([gone, sleep(stopMs, null, { signal: timeout.signal }).catch(() => null)]);
+    const code = await Promise.race([gone, sleep(hangTimeoutMs, null, { signal: timeout.signal }).catch(() => null)]);
     timeout.abort();
     // The watchdog exits a moment after `epoxy dev`.
     for (let i = 0; i < 600 && all.some(isRunning); i++) await sleep(100);

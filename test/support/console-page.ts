@@ -10,15 +10,6 @@ import { hangTimeoutMs } from "./wait.ts";
 const DESKTOP = { width: 1280, height: 800 };
 const PHONE = { width: 375, height: 740 };
 
-/** Runs in the page, so that the dialog cannot close between the check and the click. */
-const retryAfterError = `() => {
-  const dialog = document.querySelector("dialog");
-  if (!dialog?.querySelector("[role=alert]") && !dialog?.innerText.includes("The outcome is unknown")) return false;
-  globalThis.hasRetried = true;
-  dialog.querySelector("form > .actions:last-child > button + button:last-child")?.click();
-  return false;
-}`;
-
 /** Runs in the page. A refresh may replace or disable the element before the key arrives, which must then activate nothing else. */
 function focusForEnter(element): boolean {
   element.focus();
@@ -67,16 +58,11 @@ export async function openConsole(t: { after(run: () => unknown): void }, apiUrl
         if (await page.evaluate("wasPressed")) return;
       }
     },
-    /**
-     * Presses the button that confirms a dialog, and waits for `text`, or else for the dialog to close. On a stalled machine the request may
-     * be refused or have an unknown outcome, and a user would then press it again. Returns whether that was necessary.
-     */
-    async confirm(name: string, text?: string): Promise<boolean> {
-      await page.evaluate("globalThis.hasRetried = false");
+    /** Presses the button that confirms a dialog, and waits for `text`, or else for the dialog to close. */
+    async confirm(name: string, text?: string): Promise<void> {
       await self.press(name);
       const isDone = text === undefined ? `document.querySelector("dialog") === null` : hasText(text, "body");
-      await shown.until(text ?? `${name} succeeds`, `${isDone} || (${retryAfterError})()`);
-      return page.evaluate("hasRetried");
+      await shown.until(text ?? `${name} succeeds`, isDone);
     },
     async fill(name: string, text: string, role = "textbox") {
       await page.bringToFront();

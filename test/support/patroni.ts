@@ -16,13 +16,13 @@ import { findPatroni } from "../../scripts/tools.mjs";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
 import { startPostgresProxy } from "./postgres-proxy.ts";
-import { until } from "./wait.ts";
+import { scaled, until } from "./wait.ts";
 
 /** For `skip`: false where Patroni is installed, else why the test cannot run. */
 export const noPatroni: string | false = findPatroni() === null && "Patroni is missing: npm run setup -- --test-tools installs it";
 
-/** Guards against a hang only. */
-const hangMs = 240_000;
+/** A failover first waits for the leader key to expire. */
+const failoverTimeoutMs = scaled(120_000);
 const POLL_MS = 200;
 /** Strict synchronous mode, as docs/operating/stores.md gives it. A failover waits for `ttl`, which is the shortest that Patroni allows. */
 const WITH_STANDBY = { ttl: 20, loop_wait: 1, retry_timeout: 9, synchronous_mode: true, synchronous_mode_strict: true };
@@ -54,7 +54,7 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
   const processes = createProcesses(folder);
   const address = await followPrimary(nodes);
   const waitFor = (what: string, holds: () => Promise<boolean>) =>
-    until(what, async () => (await holds()) || sleep(POLL_MS, false), hangMs).catch((cause) => {
+    until(what, holds, failoverTimeoutMs, POLL_MS).catch((cause) => {
       throw new Error(`${cause.message}\n${processes.logs()}`, { cause });
     });
   const settled = async (): Promise<{ primary: Node; standby?: Node }> => {

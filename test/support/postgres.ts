@@ -18,10 +18,9 @@ import { spawnCommand } from "../../cli/dev/spawn.ts";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
 import { freePort } from "./ports.ts";
+import { hangTimeoutMs } from "./wait.ts";
 
 const startAttempts = 3;
-/** Guards against a hang only. */
-const readyMs = 180_000;
 const adminPassword = "admin-test-password";
 
 export type TestPostgres = {
@@ -106,7 +105,7 @@ function handleFor(place: Place, first: ChildProcess): TestPostgres {
 
 async function launch(place: Place): Promise<ChildProcess> {
   const { folder, port } = place;
-  const deadlineMs = performance.now() + readyMs;
+  const deadlineMs = performance.now() + hangTimeoutMs;
   let child = spawnServer(place);
   while (!["ready", "standby"].includes(postmasterStatus({ pid: child.pid as number, data: postgresData(folder) }) ?? "")) {
     const isLate = performance.now() > deadlineMs;

@@ -11,10 +11,9 @@ import { findRedis } from "../../scripts/tools.mjs";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
 import { freePort } from "./ports.ts";
+import { hangTimeoutMs } from "./wait.ts";
 
 const startAttempts = 3;
-/** Guards against a hang only. */
-const readyMs = 120_000;
 
 /** A log rewrite process briefly outlives its Redis. */
 const leftovers = { recursive: true, force: true, maxRetries: 20, retryDelay: 50 };
@@ -108,7 +107,7 @@ async function launch({ port, args }: Omit<Running, "process">): Promise<ChildPr
   child.stdout.on("data", collect);
   child.stderr.on("data", collect);
   killAtExit(child);
-  const deadlineMs = performance.now() + readyMs;
+  const deadlineMs = performance.now() + hangTimeoutMs;
   while (!(await respondsToPing(port))) {
     if (child.exitCode !== null || performance.now() > deadlineMs) {
       await end(child);

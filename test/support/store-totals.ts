@@ -10,10 +10,7 @@ import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import type { KeyState, LeaseState } from "../../protocol/types.ts";
-import { eventually } from "./wait.ts";
-
-/** Guards against a hang only. */
-const agreeMs = 180_000;
+import { eventually, hangTimeoutMs } from "./wait.ts";
 
 /** What the table `head` keeps. Commits only add to these totals, so nothing else would notice a wrong sum or a lost row. */
 type Totals = { digest: bigint; records: number; tombstones: number; tombstoneKeyBytes: number };
@@ -29,13 +26,13 @@ export async function untilStoresAgree(urls: readonly string[]): Promise<void> {
     assert.equal(new Set(digests).size, 1, `the digests are ${digests.map((digest) => digest.toString(16)).join(", ")}`);
     return true;
   };
-  await eventually("the stores agree", agreeMs, check, 250);
+  await eventually("the stores agree", hangTimeoutMs, check, 250);
 }
 
 /** @throws Error if the totals differ from those of the rows */
 async function postgresDigest(url: string): Promise<bigint> {
   // Imported on demand, because it loads the PostgreSQL driver.
-  const { query } = (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres(url, agreeMs);
+  const { query } = (await import("../../proposals/store/postgres/inspect.ts")).inspectPostgres(url, hangTimeoutMs);
   const { schema } = parsePostgresUrl(url);
   const [head = []] = await query(`SELECT digest::text, records, tombstones, tombstone_key_bytes FROM ${schema}.head`);
   const [records = 0, tombstones = 0, tombstoneKeyBytes = 0] = head.slice(1).map(Number);

@@ -1,7 +1,6 @@
 /** Background writers that must not notice what a test does to the cluster. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Api, bodyOf } from "./api.ts";
-import { wasPaused } from "./process-pause.ts";
 
 /** Without a pause, the writers would take the CPU from the change under test. */
 const pauseMs = 60;
@@ -13,13 +12,7 @@ export function startWriting(apis: readonly Api[], name: string): { stop(): Prom
   const writers = apis.map(async (api, i) => {
     for (let n = 0; !over; n++) {
       const key = `${name}/${i}/${n}`;
-      let response = await api.put(key, "x");
-      // After a process pause a server briefly considers its peers unreachable, so retry.
-      while (response.status === 503 && response.text.includes('"noQuorum"') && wasPaused(performance.now())) {
-        await sleep(50);
-        response = await api.put(key, "x");
-      }
-      bodyOf(response, 200);
+      bodyOf(await api.put(key, "x"), 200);
       written.push(key);
       await sleep(pauseMs);
     }

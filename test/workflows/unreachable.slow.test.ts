@@ -10,11 +10,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createTemporal } from "../../server/temporal/client.ts";
 import { startWorker } from "../../server/temporal/worker.ts";
 import { freeBase } from "../support/cluster.ts";
-import { eventually } from "../support/wait.ts";
+import { eventually, scaled } from "../support/wait.ts";
 import { createFakeCluster, fakeReplica, newMember } from "./support/cluster.ts";
 import { temporalCli } from "./support/temporal.ts";
 
-const patienceMs = 60_000;
+const temporalTimeoutMs = scaled(60_000);
 
 test("after a Temporal outage the worker polls for work as soon as it is back", async () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-away-"));
@@ -35,20 +35,20 @@ test("after a Temporal outage the worker polls for work as soon as it is back", 
   const worker = startWorker({ settings, replica: fakeReplica(cluster, 1), log, signal: ends.signal, shutdownGraceMs: 100 });
   const moved = (to: string) => server.workflows.coordinatorUpdate("updateReplica", { id: 2, apiUrl: to });
   const accepted = (to: string) =>
-    eventually(`${to} is accepted`, patienceMs, () =>
+    eventually(`${to} is accepted`, temporalTimeoutMs, () =>
       moved(to).then(
         () => true,
         () => false,
       ),
     );
   try {
-    await eventually("the worker runs", patienceMs, () => reported.includes("the worker runs"));
+    await eventually("the worker runs", temporalTimeoutMs, () => reported.includes("the worker runs"));
     await accepted("http://10.0.1.2:7110");
     process.kill("SIGKILL");
     await once(process, "exit");
     await sleep(7_000);
     process = start();
-    await eventually("it works again", patienceMs, () => reported.filter((text) => text === "the worker runs").length === 2);
+    await eventually("it works again", temporalTimeoutMs, () => reported.filter((text) => text === "the worker runs").length === 2);
     await accepted(newMember(2).apiUrl);
   } finally {
     ends.abort();

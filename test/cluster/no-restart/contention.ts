@@ -2,23 +2,30 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody } from "../../support/api.ts";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import {
+  type Api,
+  type ApiResponse,
+  bodyOf,
+  errorCodeOf,
+  longTimeout,
+  NoResponse,
+  type ProposalBody,
+  untilServing,
+} from "../../support/api.ts";
+import { eventually, hangTimeoutMs, until } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 
 type Claim = { readonly who: string; readonly won: boolean; readonly told: unknown; readonly ms: number };
 
-/** Hundreds of concurrent requests on a shared machine: the test checks the winner, not the speed of the machine. */
-const longTimeout = { headers: { "epoxy-timeout-ms": "60000" }, timeoutMs: 70_000 };
-
-/** 503 means that nothing was proposed, for example by a datacenter that is too busy to reach its peers. A client retries. */
+/** Retries 503 notReady, with which a server sheds contended writes. A majority is always up here, so noQuorum is a failure. */
 async function withRetries(send: () => Promise<ApiResponse>): Promise<ApiResponse> {
-  const endMs = performance.now() + 60_000;
-  for (;;) {
-    const response = await send();
-    if (response.status !== 503 || performance.now() > endMs) return response;
-    await sleep(200);
-  }
+  let response!: ApiResponse;
+  const isAdmitted = async () => {
+    response = await send();
+    return response.status !== 503 || errorCodeOf(response, 503) !== "notReady";
+  };
+  await until("the request is admitted", isAdmitted, hangTimeoutMs, 200);
+  return response;
 }
 
 async function textAt(api: Api, key: string): Promise<string> {
@@ -111,9 +118,10 @@ describe("three datacenters", () => {
     const fresh = await race(names("beside", 100), writers, [cluster.api(1), cluster.api(2)]);
     const slowest = (some: readonly Claim[]) => Math.round(Math.max(...some.map(({ ms }) => ms)));
     t.diagnostic(`slowest claim: ${slowest(claims)} ms of a key that the stopped one wanted, ${slowest(fresh)} ms of a fresh one`);
-    // Every claim has its outcome before dc-3 resumes, so none waited for it.
+    // Every claim has its outcome before dc-3 resumes, so none waited for it. test/proposals/recovery-time.test.ts bounds the delay.
     cluster.resume(3);
     await Promise.all(half);
+    await untilServing(cluster.api(3), second(3));
     for (const key of names("stopped", 40)) {
       const read = await Promise.all(apis().map((api) => api.value(key)));
       assert.ok(read[0] !== null && new Set(read).size === 1, `${key}: ${JSON.stringify(read)}`);

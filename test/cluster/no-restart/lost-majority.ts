@@ -8,15 +8,13 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { asEpoxyUser } from "../../../cli/dev/redis-files.ts";
-import { type Api, type ApiResponse, bodyOf } from "../../support/api.ts";
+import { type Api, bodyOf, errorCodeOf } from "../../support/api.ts";
 import { launcher } from "../../support/cluster.ts";
 import { startDatacenter } from "../../support/datacenter.ts";
 import { startShippedRedis } from "../../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster, second } from "./cluster.ts";
 import { fourth } from "./takeover.ts";
-
-type ErrorBody = { readonly error: { readonly code: string; readonly message: string; readonly instance?: string } };
 
 const knownMs = 5_000;
 
@@ -35,7 +33,6 @@ async function entriesAt(api: Api): Promise<unknown[]> {
 
 describe("a majority is lost", () => {
   const alone = () => second(3);
-  const codeOf = (response: ApiResponse, status: number) => bodyOf<ErrorBody>(response, status).error.code;
   const put = (key: string, value: string, timeoutMs: number) =>
     alone().put(key, value, { headers: { "epoxy-timeout-ms": `${timeoutMs}` } });
 
@@ -50,8 +47,8 @@ describe("a majority is lost", () => {
     const killedMs = performance.now();
     await eventually("new writes are refused", hangTimeoutMs, async () => (await put("killed", "perhaps", 200)).status === 503);
     await sleep(knownMs - (performance.now() - killedMs));
-    assert.equal(codeOf(await alone().put("killed", "never"), 503), "noQuorum");
-    assert.equal(codeOf(await alone().get("last"), 503), "noQuorum");
+    assert.equal(errorCodeOf(await alone().put("killed", "never"), 503), "noQuorum");
+    assert.equal(errorCodeOf(await alone().get("last"), 503), "noQuorum");
     assert.equal(await alone().value("last", "local"), "kept");
     assert.equal((await alone().request("GET", "/v1/cluster")).status, 200);
   });

@@ -2,20 +2,15 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { queryRedis } from "../../../proposals/store/redis/probe.ts";
-import { type ApiResponse, bodyOf, type ProposalBody } from "../../support/api.ts";
+import { type ApiResponse, bodyOf, type ErrorResponse, errorCodeOf, type ProposalBody, untilServing } from "../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { cluster } from "./cluster.ts";
+import { cluster, second } from "./cluster.ts";
 
-type ErrorBody = { readonly error: { readonly code: string; readonly message: string; readonly instance?: string } };
 type InstanceBody = { readonly status: string; readonly commands?: readonly unknown[] };
 
 describe("a minority alone", () => {
   const alone = () => cluster.api(1);
-  const codeOf = (response: ApiResponse, status: number) => bodyOf<ErrorBody>(response, status).error.code;
-  const allReady = () =>
-    eventually("all are ready", hangTimeoutMs, async () =>
-      (await Promise.all([1, 2, 3].map((i) => cluster.api(i).isReady()))).every(Boolean),
-    );
+  const untilAllServe = () => untilServing(...[1, 2, 3].flatMap((i) => [cluster.api(i), second(i)]));
   const put = (key: string, value: string, timeoutMs: number) =>
     alone().put(key, value, { headers: { "epoxy-timeout-ms": `${timeoutMs}` } });
 
@@ -27,15 +22,15 @@ describe("a minority alone", () => {
     const names = Array.from({ length: 20 }, (_, i) => `doubtful/${i}`);
     const pending = [put("doubtful", "perhaps", 1_000), ...names.map((key) => put(key, "perhaps", 1_500))];
     const read = await alone().get("before", "linearizable", { headers: { "epoxy-timeout-ms": "1000" } });
-    assert.equal(codeOf(read, 503), "noQuorum");
+    assert.equal(errorCodeOf(read, 503), "noQuorum");
     // Every response comes while the others are still paused. test/proposals/outcomes.test.ts checks when it comes, in virtual time.
     const responses = await Promise.all(pending);
     // A write that arrives after the server has noticed the loss of its quorum is refused.
-    for (const response of responses.filter(({ status }) => status !== 504)) assert.equal(codeOf(response, 503), "noQuorum");
+    for (const response of responses.filter(({ status }) => status !== 504)) assert.equal(errorCodeOf(response, 503), "noQuorum");
     const doubtful = responses.filter(({ status }) => status === 504);
     assert.notEqual(doubtful.length, 0);
     for (const response of doubtful) {
-      const { error } = bodyOf<ErrorBody>(response, 504);
+      const { error } = bodyOf<ErrorResponse>(response, 504);
       assert.equal(error.code, "outcomeUnknown");
       assert.match(error.instance ?? "", /^1\.\d+$/);
     }
@@ -45,30 +40,30 @@ describe("a minority alone", () => {
       const response = await put("doubtful", "perhaps too", 100);
       if (response.status === 504) unknown.push(response);
       // Until then, a write may also be held back by the earlier ones on its key, and get 503 notReady.
-      return response.status === 503 && codeOf(response, 503) === "noQuorum";
+      return response.status === 503 && errorCodeOf(response, 503) === "noQuorum";
     });
     t.diagnostic(`refused ${Math.round(performance.now() - pausedMs)} ms after the others stopped`);
     for (let i = 0; i < 50; i++) {
       const refused = await alone().put(`refused/${i}`, "never");
-      assert.equal(codeOf(refused, 503), "noQuorum");
+      assert.equal(errorCodeOf(refused, 503), "noQuorum");
       assert.ok(refused.headers["retry-after"] !== undefined);
     }
-    assert.equal(codeOf(await alone().get("before"), 503), "noQuorum");
-    assert.equal(codeOf(await alone().propose([{ kind: "get", key: "before" }]), 503), "noQuorum");
+    assert.equal(errorCodeOf(await alone().get("before"), 503), "noQuorum");
+    assert.equal(errorCodeOf(await alone().propose([{ kind: "get", key: "before" }]), 503), "noQuorum");
     assert.equal(await alone().value("before", "local"), "there");
-    assert.equal(codeOf(await alone().request("GET", "/readyz"), 503), "notReady");
+    assert.equal(errorCodeOf(await alone().request("GET", "/readyz"), 503), "notReady");
     assert.equal((await alone().request("GET", "/healthz")).status, 200);
 
     cluster.resume(2);
     cluster.resume(3);
-    await allReady();
+    await untilAllServe();
     await noneOfIt(unknown, instance);
   });
 
   /** A refused request was never proposed: its values are nowhere, and its instances do not exist. A proposed one has one outcome. */
   async function noneOfIt(unknown: readonly ApiResponse[], before: string): Promise<void> {
     for (const response of unknown) {
-      const name = bodyOf<ErrorBody>(response, 504).error.instance ?? "";
+      const name = bodyOf<ErrorResponse>(response, 504).error.instance ?? "";
       await eventually(`${name} is decided everywhere`, hangTimeoutMs, async () => {
         const views = await Promise.all([1, 2, 3].map((i) => cluster.api(i).request("GET", `/v1/instances/${name}`)));
         // An instance that every replica has executed may be pruned.
@@ -98,7 +93,7 @@ describe("a minority alone", () => {
     await eventually("both of its servers say so", hangTimeoutMs, () =>
       ["dc-3-server", "dc-3-server-2"].every((name) => /does not vote: appendfsync is 'everysec'/.test(cluster.log(name))),
     );
-    assert.equal(codeOf(await cluster.api(3).put("unfit", "x"), 503), "notReady");
+    assert.equal(errorCodeOf(await cluster.api(3).put("unfit", "x"), 503), "notReady");
     bodyOf(await cluster.api(2).put("two fit ones", "are enough"), 200);
 
     cluster.pause(2);
@@ -109,6 +104,6 @@ describe("a minority alone", () => {
     await queryRedis(redis, [["CONFIG", "SET", "appendfsync", "always"]]);
     await eventually("dc-3 votes again", hangTimeoutMs, async () => (await put("fit again", "yes", 500)).status === 200);
     cluster.resume(2);
-    await allReady();
+    await untilAllServe();
   });
 });

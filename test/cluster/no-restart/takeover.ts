@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { type Api, bodyOf } from "../../support/api.ts";
 import { launcher } from "../../support/cluster.ts";
 import { startDatacenter, type TestDatacenter } from "../../support/datacenter.ts";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { eventually, hangTimeoutMs, scaled } from "../../support/wait.ts";
 import { startWriting } from "../../support/writing.ts";
 import { cluster, second } from "./cluster.ts";
 
@@ -29,7 +29,7 @@ const votersAre = async (api: Api, voters: string) => {
   return replicas.every(({ status }) => status === "active") && replicas.map(({ id }) => id).join() === voters;
 };
 
-test("takeover from a datacenter that is lost, while another one waits to be added", async (t) => {
+test("takeover from a datacenter that is lost, while another one waits to be added", { timeout: scaled(240_000) }, async (t) => {
   fourth = await startDatacenter(cluster, "dc-4");
   const { api, peerUrl, apiUrl } = fourth;
   fourth.signal("SIGSTOP");

@@ -16,11 +16,10 @@ import { installPacked } from "../../support/client-package.ts";
 import { launcher } from "../../support/cluster.ts";
 import { type Block, blocksOf, checkOutput, docPages, patternOf, repository } from "../../support/doc-blocks.ts";
 import { startRedis, type TestRedis } from "../../support/redis.ts";
-import { eventually } from "../../support/wait.ts";
+import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
 const run = promisify(execFile);
-const commandMs = 180_000;
 /** The tutorial stops and adds datacenters, so it is tested on a cluster of its own. test/generators runs the other two. */
 const elsewhere = ["docs/tutorial.md", "docs/python.md", "docs/go.md"];
 const pages = ["README.md", ...docPages]
@@ -93,7 +92,7 @@ describe("the documents' code runs", () => {
       up.push(child);
     }
     const api = apiAt(env["EPOXY_API"] ?? "");
-    await eventually(`what ${page} starts is live`, commandMs, () =>
+    await eventually(`what ${page} starts is live`, hangTimeoutMs, () =>
       api.request("GET", "/healthz").then(
         ({ status }) => status === 200,
         () => false,
@@ -104,7 +103,7 @@ describe("the documents' code runs", () => {
   /** Until the worker has started the coordinator workflow, `epoxy doctor` reports it as missing. */
   async function untilCoordinated({ page }: Block, env: NodeJS.ProcessEnv): Promise<void> {
     const api = apiAt(env["EPOXY_API"] ?? "");
-    await eventually(`the coordinator that ${page} starts is seen`, commandMs, async () => {
+    await eventually(`the coordinator that ${page} starts is seen`, hangTimeoutMs, async () => {
       const headers = { authorization: `Bearer ${env["EPOXY_TOKEN"]}` };
       return bodyOf<{ reconfiguration: unknown }>(await api.request("GET", "/v1/cluster", { headers }), 200).reconfiguration !== null;
     });
@@ -115,7 +114,7 @@ describe("the documents' code runs", () => {
     const cwd = page === "README.md" ? repository : folder;
     for (const line of linesOf(text)) {
       const [command = "", expected] = line.split(/\s+# => /);
-      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", mapped(page, command)], { cwd, env, timeout: commandMs }).catch(
+      const { stdout } = await run("bash", ["-euo", "pipefail", "-c", mapped(page, command)], { cwd, env, timeout: hangTimeoutMs }).catch(
         ({ message, stdout: printed }: Error & { stdout: string }) => assert.fail(`${page}:${at}: ${message}\n${printed}`),
       );
       if (expected !== undefined) assert.match(stdout.trim(), patternOf(expected), `${page}:${at}: ${command}: ${stdout}`);
@@ -140,7 +139,7 @@ describe("the documents' code runs", () => {
     await run(process.execPath, [tsc, ...options, "main.ts"], { cwd: folder }).catch(({ stdout }: { stdout: string }) =>
       assert.fail(`${page}: ${stdout}`),
     );
-    const { stdout } = await run(process.execPath, ["main.js"], { cwd: folder, env, timeout: commandMs });
+    const { stdout } = await run(process.execPath, ["main.js"], { cwd: folder, env, timeout: hangTimeoutMs });
     checkOutput(page, text, stdout);
   }
 

@@ -4,7 +4,7 @@ import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { bodyOf } from "../../support/api.ts";
+import { bodyOf, untilServing } from "../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
@@ -24,21 +24,24 @@ describe("one of three fails", () => {
       250,
     );
 
-  test("a datacenter that was paused for 300 writes catches up by itself soon after it resumes", async (t) => {
+  // test/proposals/recovery-time.test.ts asserts how soon a replica catches up, in virtual time.
+  test("a datacenter that was paused for 300 writes catches up by itself after it resumes", async () => {
     cluster.pause(3);
     await writeMissed("first");
     cluster.resume(3);
-    t.diagnostic(`${Math.round(await arrives("first"))} ms`);
+    await arrives("first");
+    await untilServing(cluster.api(3));
   });
 
-  test("one that was dead for 300 writes has them all, unasked, soon after coming back", async (t) => {
+  test("a datacenter that was down for 300 writes catches up by itself after it restarts", async () => {
     // Its server keeps restarting meanwhile, because Redis is unreachable.
     cluster.pause(3, "redis");
     cluster.signal("SIGKILL", 3, "server");
     await writeMissed("second");
     cluster.resume(3, "redis");
     await eventually("it responds again", hangTimeoutMs, async () => (await cluster.api(3).request("GET", "/healthz")).status === 200);
-    t.diagnostic(`${Math.round(await arrives("second"))} ms`);
+    await arrives("second");
+    await untilServing(cluster.api(3));
   });
 
   test("kill -9 of a Redis under load loses nothing that was acknowledged", async () => {
@@ -62,7 +65,7 @@ describe("one of three fails", () => {
     await eventually("enough is acknowledged to lose some of it", hangTimeoutMs, () => acknowledged.size > 100);
     over = true;
     await Promise.all(writers);
-    await eventually("dc-2 is ready again", hangTimeoutMs, () => cluster.api(2).isReady());
+    await untilServing(cluster.api(2));
     const written = [...acknowledged];
     // A thousand at once are more than a busy server takes.
     for (let at = 0; at < written.length; at += 100)

@@ -1,8 +1,11 @@
-/** A proposer killed or stopped at any moment: each key it touched has one outcome some seconds later, and keeps it. */
+/**
+ * A proposer is killed or paused mid-write: each key that it wrote gets one outcome, and keeps it. test/proposals/recovery-time.test.ts
+ * asserts how soon, in virtual time.
+ */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody } from "../../support/api.ts";
+import { type Api, type ApiResponse, bodyOf, NoResponse, type ProposalBody, untilServing } from "../../support/api.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
 
@@ -32,7 +35,7 @@ describe("a proposer that crashes", () => {
       cluster.signal("SIGKILL", 1, "server");
       const killedMs = performance.now();
       const touched = keys.slice(0, keysEach / 2);
-      const early = await Promise.all(touched.map((key) => soon(cluster.api(2), key)));
+      const early = await Promise.all(touched.map((key) => cluster.api(2).value(key)));
       t.diagnostic(`reading took ${Math.round(performance.now() - killedMs)} ms`);
       await sleep(settledMs - (performance.now() - killedMs));
 
@@ -49,7 +52,7 @@ describe("a proposer that crashes", () => {
       // A proposal on its way when its proposer died may still be found; what is there never changes.
       for (const [n, value] of early.entries()) if (value !== null) assert.equal(outcomes[n], value, `the outcome of ${keys[n]} changed`);
       agree(await Promise.all(claims), keys, outcomes);
-      await eventually("dc-1 is ready again", hangTimeoutMs, () => cluster.api(1).isReady());
+      await untilServing(cluster.api(1));
       assert.deepEqual(await readAll(cluster.api(1), keys, "linearizable"), outcomes, "an outcome changed when the proposer came back");
     });
   }
@@ -67,7 +70,7 @@ describe("a proposer that crashes", () => {
       assert.ok(!outcomes.includes(null), "a key that was claimed has nobody");
       cluster.resume(1, "server");
       agree([...others, ...(await Promise.all(claims))], keys, outcomes);
-      await eventually("dc-1 is ready again", hangTimeoutMs, () => cluster.api(1).isReady());
+      await untilServing(cluster.api(1));
       for (const i of [1, 2, 3])
         assert.deepEqual(await readAll(cluster.api(i), keys, "linearizable"), outcomes, `an outcome changed at dc-${i}`);
     });
@@ -109,17 +112,6 @@ function agree(claims: readonly Claim[], keys: readonly string[], outcomes: read
   }
 }
 
-/** A linearizable read as soon as there is one: a busy moment may refuse it. */
-async function soon(api: Api, key: string): Promise<string | null> {
-  let value: string | null = null;
-  await eventually(`${key} can be read`, hangTimeoutMs, async () => {
-    value = await api.value(key);
-    return true;
-  });
-  return value;
-}
-
 function readAll(api: Api, keys: readonly string[], mode: "local" | "linearizable"): Promise<(string | null)[]> {
-  // A busy moment may refuse a linearizable read.
-  return Promise.all(keys.map((key) => (mode === "local" ? api.value(key, mode) : soon(api, key))));
+  return Promise.all(keys.map((key) => api.value(key, mode)));
 }

@@ -7,6 +7,7 @@ import { after, describe, test } from "node:test";
 import { type Client, createClient, NothingHappened } from "../../../epoxy-client/src/client.ts";
 import type { WatchEvent } from "../../../epoxy-client/src/types.ts";
 import { createService } from "../../../examples/reservations/service.ts";
+import { untilServing } from "../../support/api.ts";
 import { repository } from "../../support/doc-blocks.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
 import { cluster } from "./cluster.ts";
@@ -103,7 +104,7 @@ describe("services over a real cluster", () => {
     t.diagnostic(`all were recreated ${Math.round(performance.now() - killedMs)} ms after the kill`);
     for (const key of keys) assert.deepEqual(await send(3, "POST", key), { status: 200, actor: { key, datacenter: "dc-2", calls: 1 } });
     cluster.resume(1);
-    await eventually("dc-1 is ready again", hangTimeoutMs, () => cluster.api(1).isReady());
+    await untilServing(cluster.api(1));
   });
 
   test("a list elsewhere, and a live cache, have every write that was acknowledged before", async () => {

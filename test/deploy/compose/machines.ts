@@ -1,10 +1,10 @@
 /** The machines of the Compose guide. Each is a network namespace in one sandbox, with a home folder and a rootless Docker engine. */
 import { join } from "node:path";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { eventually } from "../../support/wait.ts";
 import type { Images } from "../node/index.ts";
 import { systemPath } from "../node/programs.ts";
 import { checkout, type Sandbox, sandboxFolder, startSandbox } from "../node/sandbox.ts";
-import { output, quote, type Shell, type SpawnOptions } from "../node/shell.ts";
+import { containerTimeoutMs, output, quote, type Shell, type SpawnOptions } from "../node/shell.ts";
 import { findEngine } from "./engine.ts";
 
 export const addresses = { workstation: "10.9.0.1", paris: "10.1.0.1", tokyo: "10.2.0.1", osaka: "10.3.0.1" };
@@ -77,7 +77,7 @@ async function startEngine(shell: Shell, name: MachineName, images: Images): Pro
       --pidfile $XDG_RUNTIME_DIR/docker.pid > ~/dockerd.log 2>&1`;
   const engine = shell.spawn(script, { stdio: "ignore" });
   const responds = async () => (await shell.run("docker version")).code === 0;
-  await eventually(`the engine of ${name} responds`, hangTimeoutMs, async () => engine.exitCode !== null || responds(), 500);
+  await eventually(`the engine of ${name} responds`, containerTimeoutMs, async () => engine.exitCode !== null || responds(), 500);
   if (engine.exitCode !== null) throw new Error(`the engine of ${name} exited:\n${await output(shell, "tail ~/dockerd.log")}`);
 
   const { epoxy, epoxyNext, valkey, temporal } = images.archives;

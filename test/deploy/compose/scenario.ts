@@ -1,7 +1,7 @@
 /** The steps of the Compose test, in order. Each needs the state that the previous ones left. */
 import assert from "node:assert/strict";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { output, type Shell } from "../node/shell.ts";
+import { eventually } from "../../support/wait.ts";
+import { containerTimeoutMs, output, type Shell } from "../node/shell.ts";
 import { type Guide, vms } from "./guide.ts";
 import { addresses, type Machines } from "./machines.ts";
 
@@ -131,7 +131,7 @@ export const operatingSteps: Steps = {
 };
 
 async function until(shell: Shell, script: string, env: Record<string, string> = {}): Promise<void> {
-  await eventually(script, hangTimeoutMs, async () => typeof (await output(shell, script, { env })) === "string", 2000);
+  await eventually(script, containerTimeoutMs, async () => typeof (await output(shell, script, { env })) === "string", 2000);
 }
 
 async function untilHealthy(machines: Machines): Promise<void> {

@@ -4,14 +4,14 @@ import { once } from "node:events";
 import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { cacheBin, onPath } from "../../../scripts/tools.mjs";
-import { eventually } from "../../support/wait.ts";
+import { eventually, scaled } from "../../support/wait.ts";
 import { createCgroup } from "./cgroup.ts";
 
 /** What docs/operating/install.md requires of a machine, beside Node, and curl for the test's own checks. */
 const PACKAGES = "systemd,systemd-sysv,dbus,redis-server,curl";
 const LINE = "epoxy-guide";
 /** Only a guard against hangs: the guide has loops that wait without a limit. */
-const COMMAND_MS = 600_000;
+const COMMAND_MS = scaled(600_000);
 
 export type Machine = {
   readonly name: string;

@@ -10,12 +10,12 @@ import { findCondaManager } from "../../../scripts/setup/conda.mjs";
 import { root } from "../../../scripts/setup/run.mjs";
 import { apiAt } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
-import { eventually } from "../../support/wait.ts";
+import { eventually, scaled } from "../../support/wait.ts";
 
 const nobody = 65534;
 const withheld = /^(go|sudo|temporal|chromium.*|nginx|(redis|valkey)-.*)$/;
 /** Only against hanging. The time to the first put is printed, because it depends on the machine and the network. */
-const startMs = 15 * 60_000;
+const startMs = scaled(15 * 60_000);
 
 describe("a fresh clone", { skip: findCondaManager() === null && "needs micromamba, mamba, conda or pixi on PATH" }, () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));

@@ -4,8 +4,8 @@ import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import { repository } from "../../support/doc-blocks.ts";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
-import { quote } from "../node/shell.ts";
+import { eventually } from "../../support/wait.ts";
+import { containerTimeoutMs, quote } from "../node/shell.ts";
 import type { Workstation } from "./workstation.ts";
 
 /** @param clients the regions whose addresses each client knows */
@@ -39,7 +39,7 @@ function startWriter(at: Workstation, regions: readonly string[]) {
     outcomes,
     async progress(): Promise<void> {
       const goal = outcomes.length + 10;
-      await eventually(`ten more writes to ${regions}`, hangTimeoutMs, () => outcomes.length >= goal || child.exitCode !== null);
+      await eventually(`ten more writes to ${regions}`, containerTimeoutMs, () => outcomes.length >= goal || child.exitCode !== null);
       assert.equal(child.exitCode, null, "the writer has exited");
     },
     async stop(): Promise<void> {

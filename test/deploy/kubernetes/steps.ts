@@ -1,8 +1,8 @@
 /** The steps of `npm run test:deploy`. Each continues with the cluster that the previous one left. */
 import assert from "node:assert/strict";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { eventually } from "../../support/wait.ts";
 import { schemaErrors } from "../chart/schema.ts";
-import { quote } from "../node/shell.ts";
+import { containerTimeoutMs, quote } from "../node/shell.ts";
 import { startDatabase } from "./database.ts";
 import { underLoad } from "./load.ts";
 import type { Workstation } from "./workstation.ts";
@@ -43,7 +43,7 @@ async function members(at: Workstation): Promise<{ names: string[]; coordinator:
 
 /** The Service gets its endpoint a moment after the pod is Ready. */
 async function respondsWith503(at: Workstation, region: string): Promise<void> {
-  await eventually(`${region} responds`, hangTimeoutMs, async () => (await at.request(region, "/healthz")).status === 200, 500);
+  await eventually(`${region} responds`, containerTimeoutMs, async () => (await at.request(region, "/healthz")).status === 200, 500);
   await at.run(`kubectl --context ${region} wait pod epoxy-0 --for condition=Ready --timeout 0`);
   for (const path of ["/readyz", "/v1/kv/greeting"]) assert.equal((await at.request(region, path)).status, 503, `${path} in ${region}`);
 }
@@ -98,7 +98,7 @@ async function changeSecret(at: Workstation): Promise<void> {
   await at.play("Change a secret");
   // A change to the pod makes the kubelet update its volumes now.
   await at.run("kubectl --context paris annotate pod epoxy-0 --overwrite changed=$RANDOM");
-  await eventually("paris accepts the new token", hangTimeoutMs, async () => (await status()) === 200, 1_000);
+  await eventually("paris accepts the new token", containerTimeoutMs, async () => (await status()) === 200, 1_000);
   assert.deepEqual((await podOf(at, "paris")).status.containerStatuses, before.status.containerStatuses);
   await at.run("cp secrets/tokyo/read-token secrets/paris/read-token");
   await at.play("Change a secret");
@@ -125,7 +125,7 @@ async function restartTwo(at: Workstation): Promise<void> {
     const pod = await podOf(at, region).catch(() => null);
     return pod !== null && pod.metadata.deletionTimestamp === undefined && (await at.request(region, "/readyz")).status === 200;
   };
-  for (const region of ["paris", "tokyo"]) await eventually(`${region} is back`, hangTimeoutMs, () => isBack(region), 1_000);
+  for (const region of ["paris", "tokyo"]) await eventually(`${region} is back`, containerTimeoutMs, () => isBack(region), 1_000);
   await at.run("epoxy put restarted twice; kubectl --context osaka scale statefulset epoxy --replicas 1");
   await healthy(at);
   assert.deepEqual(await at.request("osaka", "/v1/kv/restarted"), { status: 200, body: "twice" });

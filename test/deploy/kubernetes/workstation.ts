@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
 import { type Block, blocksOf, textOf } from "../../support/doc-blocks.ts";
-import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { eventually } from "../../support/wait.ts";
 import type { KubeNode } from "../node/index.ts";
-import { output, quote } from "../node/shell.ts";
+import { containerTimeoutMs, output, quote } from "../node/shell.ts";
 import { regions } from "./regions.ts";
 
 const PAGE = "docs/operating/kubernetes.md";
@@ -24,7 +24,7 @@ export function createWorkstation(node: KubeNode) {
     run,
     succeeds,
     json: async (script: string) => JSON.parse(await run(script)),
-    until: (script: string) => eventually(script, hangTimeoutMs, () => succeeds(script), 1_000),
+    until: (script: string) => eventually(script, containerTimeoutMs, () => succeeds(script), 1_000),
     /** Runs the block with this index below a heading of the guide. */
     async play(heading: string, index = 0): Promise<string> {
       const block = blocks.filter((each) => headingOf(each) === heading)[index];

@@ -2,12 +2,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { hangTimeoutMs } from "../../support/wait.ts";
 import type { Images } from "./images.ts";
 import { components, configFiles, configFolder, nodeAddress, nodeName, serviceCidr } from "./kube-config.ts";
 import { findPrograms } from "./programs.ts";
 import { attachSandbox, type SandboxOptions, sandboxFolder, startSandbox } from "./sandbox.ts";
-import { output, quote, type Shell } from "./shell.ts";
+import { containerTimeoutMs, output, quote, type Shell } from "./shell.ts";
 
 export type KubeNode = Shell & {
   /** An empty folder that every user may write to, and the default working directory. It has the same path outside the node. */
@@ -84,7 +83,7 @@ async function startComponents(shell: Shell, images: Images): Promise<void> {
     }
   };
   const until = async (script: string) => {
-    const deadlineMs = performance.now() + hangTimeoutMs;
+    const deadlineMs = performance.now() + containerTimeoutMs;
     for (;;) {
       const { code, stderr } = await shell.run(script);
       const [name] = exited;

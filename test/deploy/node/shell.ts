@@ -1,6 +1,7 @@
 /** Runs shell scripts in the namespaces of another process. */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { onPath } from "../../../scripts/tools.mjs";
+import { scaled } from "../../support/wait.ts";
 import { systemPath } from "./programs.ts";
 
 export type SpawnOptions = { readonly env?: Readonly<Record<string, string>>; readonly cwd?: string; readonly stdio?: StdioOptions };
@@ -22,7 +23,9 @@ export type Target = {
   readonly env: NodeJS.ProcessEnv;
 };
 
-const defaultTimeoutMs = 900_000;
+const defaultTimeoutMs = scaled(900_000);
+/** The timeout of a wait for containers. A kubelet backs off between restarts, and takes up to two minutes to update a secret. */
+export const containerTimeoutMs = scaled(300_000);
 
 export function shellIn(target: Target): Shell {
   return {

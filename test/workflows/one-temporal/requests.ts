@@ -8,13 +8,13 @@ import { openClient } from "../../../server/temporal/connection.ts";
 import { missingSearchAttributes, registerSearchAttributes } from "../../../server/temporal/search-attributes.ts";
 import { startWorker } from "../../../server/temporal/worker.ts";
 import * as messages from "../../../workflows/messages.ts";
-import { until } from "../../support/wait.ts";
+import { scaled, until } from "../../support/wait.ts";
 import { changeUpdate } from "../support/changes.ts";
 import { createFakeCluster, fakeReplica } from "../support/cluster.ts";
 import { log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 import { recordHistory } from "../support/temporal.ts";
 
-const patienceMs = 60_000;
+const temporalTimeoutMs = scaled(60_000);
 type Server = ReturnType<typeof createTemporal>;
 
 async function withServer(cluster: string, waitsMs: number, body: (server: Server) => Promise<void>): Promise<void> {
@@ -62,7 +62,7 @@ test("after a restart a change waits for the worker, whatever else is queried; b
       ),
     }),
   );
-  await withServer(name, patienceMs, async (server) => {
+  await withServer(name, temporalTimeoutMs, async (server) => {
     const requested = move(server, "http://10.0.1.3:7110");
     const settings = { cluster: name, address: temporal.address, namespace: "default" };
     const worker = startWorker({ settings, replica: fakeReplica(cluster, 1), log, signal: ends.signal, shutdownGraceMs: 100 });
@@ -121,7 +121,7 @@ test("a busy coordinator takes a change, though others always query it first", (
 
 test("a busy coordinator's state is shown, though another server queries it at the same time", () =>
   withSlowSteps("shown", ({ name, handle }, send) =>
-    withServer(name, patienceMs, async (server) => {
+    withServer(name, temporalTimeoutMs, async (server) => {
       const isOneRefused = async () => {
         await handle.signal(messages.replicaStatusChanged, report);
         return Promise.all([send(), send()]).then(
@@ -170,6 +170,6 @@ test("a Temporal without the search attributes: what a worker finds, the error o
       }),
     );
     await registerSearchAttributes({ address: temporal.address }, "default", log);
-    await withServer(name, patienceMs, async (server) => void (await move(server, "http://10.0.1.2:7110")));
+    await withServer(name, temporalTimeoutMs, async (server) => void (await move(server, "http://10.0.1.2:7110")));
   });
 });

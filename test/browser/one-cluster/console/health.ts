@@ -4,6 +4,7 @@ import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { defaultLimits } from "../../../../protocol/limits.ts";
 import { Secret } from "../../../../server/access/secret.ts";
+import { untilServing } from "../../../support/api.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
@@ -32,9 +33,7 @@ function keepBusy(t) {
 
 function resumeAll(): Promise<unknown> {
   for (const id of [1, 2, 3]) cluster.resume(id);
-  return eventually("all are ready", hangTimeoutMs, async () =>
-    (await Promise.all([1, 2, 3].map((id) => cluster.api(id).isReady()))).every(Boolean),
-  );
+  return untilServing(...[1, 2, 3].map((i) => cluster.api(i)));
 }
 
 describe("the console's overview and diagnostics", { skip: noBrowser }, () => {

@@ -16,9 +16,9 @@ import { cluster } from "../cluster.ts";
 
 const namesIn = ({ page }: ConsolePage) => page.$$eval(".key-table a", (links) => links.map((link) => link.textContent));
 
-/** For an action that is not atomic. A second attempt counts only the keys that the first one left. */
-async function confirmCounting(shown: ConsolePage, button: string, result: string): Promise<void> {
-  if (!(await shown.confirm(button))) await shown.sees(result);
+async function confirmWithResult(shown: ConsolePage, button: string, result: string): Promise<void> {
+  await shown.confirm(button);
+  await shown.sees(result);
 }
 
 function folderFor(t): string {
@@ -119,13 +119,13 @@ describe("the console's keys", { skip: noBrowser }, () => {
     assert.equal(await shown.page.$eval("dialog [type=submit]", (button) => button.disabled), true);
     await shown.checkLooks("keys-delete");
     await shown.fill("Type the prefix to confirm", "move/");
-    await confirmCounting(shown, "Delete", "Deleted 1,102 keys");
+    await confirmWithResult(shown, "Delete", "Deleted 1,102 keys");
     await shown.sees("There are no keys here");
     assert.deepEqual([await all(), (await client.get("moved")).value], [[], "v"]);
 
     await shown.press("Import");
     await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
-    await confirmCounting(shown, "Import 1,102 keys", "Imported 1,102 keys.");
+    await confirmWithResult(shown, "Import 1,102 keys", "Imported 1,102 keys.");
     assert.deepEqual(await all(), before);
     shown.assertNoComplaints();
   });
@@ -157,7 +157,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await choose("consul.json.gz", content);
     await shown.sees("The flags of 2 keys are not kept");
     await shown.checkLooks("keys-import");
-    await confirmCounting(shown, "Import 2 keys", "Imported 1 key. Left 1 existing key unchanged.");
+    await confirmWithResult(shown, "Import 2 keys", "Imported 1 key. Left 1 existing key unchanged.");
     const values = async () => (await client.list({ prefix: "import/", read: "linearizable" })).entries.map(({ value }) => value);
     assert.deepEqual(await values(), ["old", "new"]);
     await shown.press("Import");
@@ -182,7 +182,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const shown = await openConsole(t, apiUrl, "#/keys");
     await shown.press("Import");
     await (await shown.page.waitForSelector("input[type=file]")).uploadFile(file);
-    await confirmCounting(shown, "Import 6 keys", "Imported 2 keys. Left 4 existing keys unchanged.");
+    await confirmWithResult(shown, "Import 6 keys", "Imported 2 keys. Left 4 existing keys unchanged.");
     assert.equal((await client.get("tenant/005")).value, "{}");
   });
 
