@@ -43,7 +43,7 @@ test("a member keeps its id with other storage only if it has never voted, whate
   );
 });
 
-test("nor does one that begins to vote while the request is in flight", async () => {
+test("a member that starts to vote while the request is in flight cannot keep its id with other storage", async () => {
   const { cluster, activities, run } = withLearners();
   cluster.consensusMs = 50;
   const incarnation = "another";
@@ -54,7 +54,7 @@ test("nor does one that begins to vote while the request is in flight", async ()
   assert.equal((await admitted).id, 6);
 });
 
-test("a snapshot transfer registers no other storage for a member whose first epoch this replica learns only by the linearizable read", async () => {
+test("a snapshot transfer does not register new storage for a member that a linearizable read shows to have voted", async () => {
   const { cluster } = withLearners();
   const replica = fakeReplica(cluster, 1);
   const changeMembers = (change, timeoutMs) => {

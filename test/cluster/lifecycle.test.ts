@@ -25,7 +25,7 @@ describe("three datacenters", () => {
   };
   after(() => cluster?.end());
 
-  test("dev prints its line when all of them vote and are ready", async (t) => {
+  test("epoxy dev prints the cluster once all datacenters vote and are ready", async (t) => {
     cluster = await startCluster({ tls: true });
     t.diagnostic(`ready after ${Math.round(cluster.startedMs)} ms`);
     const { view, port } = cluster;
@@ -100,7 +100,7 @@ describe("three datacenters", () => {
     assert.deepEqual({ code, left }, { code: 0, left: [] });
   });
 
-  test("the same --data goes on where it stopped", async () => {
+  test("a restart with the same --data keeps the keys", async () => {
     await again();
     for (const i of [1, 2, 3]) {
       for (const j of [1, 2, 3]) assert.equal(await running().api(i).value(`term/${j}`), `from dc-${j}`);
@@ -110,7 +110,7 @@ describe("three datacenters", () => {
     assert.equal(await running().api(3).value("term/1"), "once more");
   });
 
-  test("it also goes on after kill -9 of everything, without one acknowledged write lost", async (t) => {
+  test("a restart after kill -9 of every process loses no acknowledged write", async (t) => {
     const acknowledged = await killUnderLoad(running());
     t.diagnostic(`${acknowledged.size} writes were acknowledged before the kill`);
     await again();
@@ -123,7 +123,7 @@ describe("three datacenters", () => {
     assert.equal(await running().api(1).value("after kill -9"), "yes");
   });
 
-  test("kill -9 of epoxy dev alone takes the others with it", async () => {
+  test("kill -9 of epoxy dev ends its child processes", async () => {
     const { devPid, pids, view } = running();
     const all = [...[1, 2, 3].flatMap((i) => pids(i)), view.temporal.pid as number];
     process.kill(devPid, "SIGKILL");
@@ -131,7 +131,7 @@ describe("three datacenters", () => {
   });
 });
 
-test("dev that cannot write a datacenter's folder ends, and what it had started with it", async (t) => {
+test("epoxy dev exits and stops its children if it cannot write a datacenter's folder", async (t) => {
   const data = mkdtempSync(join(dataRoot, "epoxy-cluster-"));
   t.after(() => rmSync(data, { recursive: true, force: true }));
   writeFileSync(join(data, "dc-2"), "a file, no folder");

@@ -33,7 +33,7 @@ describe("members", () => {
       .map(({ id }) => id)
       .join();
 
-  test("one is added through a datacenter that is not the coordinator's, while all write", async (t) => {
+  test("a datacenter is added under write load, through one that is not the coordinator's", async (t) => {
     const early = Array.from({ length: 200 }, (_, n) => `early/${n}`);
     await Promise.all(early.map(async (key, n) => bodyOf(await cluster.api((n % 3) + 1).put(key, key), 200)));
     fourth = await startDatacenter(cluster, "dc-4");
@@ -71,7 +71,7 @@ describe("members", () => {
     await set;
   }
 
-  test("one whose name was mistyped says so in its log, and is renamed as that line says", async () => {
+  test("a datacenter logs that its name differs from its settings, and can be renamed", async () => {
     const rename = async (from: string, to: string) => {
       await edit(cluster.api(1).url, [[from, to]]);
       assert.equal((await view(1)).replicas.find(({ id }) => id === 4)?.name, to);
@@ -83,7 +83,7 @@ describe("members", () => {
     assert.equal(await activeAt(cluster.api(1)), "1,2,3,4");
   });
 
-  test("four vote by the thresholds of four: three of them decide, two do not", async () => {
+  test("three of four voters are a quorum, and two are not", async () => {
     cluster.pause(3);
     bodyOf(await cluster.api(1).put("three of four", "yes"), 200);
     assert.equal(await fourth?.api.value("three of four"), "yes");
@@ -95,7 +95,7 @@ describe("members", () => {
     await untilServing(...[1, 2, 3].map((i) => cluster.api(i)), (fourth as TestDatacenter).api);
   });
 
-  test("one is removed through a datacenter that is not the coordinator's, while all write", async () => {
+  test("a datacenter is removed under write load, through one that is not the coordinator's", async () => {
     bodyOf(await cluster.api(3).put("from 3", "kept"), 200);
     const { epoch } = await view(1);
     const writing = startWriting([cluster.api(1), cluster.api(2), (fourth as TestDatacenter).api], "removed");
@@ -107,7 +107,7 @@ describe("members", () => {
     assert.equal(await cluster.api(1).value("from 3"), "kept");
   });
 
-  test("the removed one refuses what it can no longer promise, and says what it is", async () => {
+  test("a removed datacenter serves only local reads, and reports that it was removed", async () => {
     await eventually("it knows", hangTimeoutMs, async () => (await view(3)).replica.status === "removed");
     const response = await cluster.api(3).put("late", "x");
     assert.match(bodyOf<{ error: { code: string; message: string } }>(response, 503).error.message, /removed/);
@@ -117,7 +117,7 @@ describe("members", () => {
     assert.equal(await cluster.api(1).value("late"), null);
   });
 
-  test("its address may not be added with its old Redis", async () => {
+  test("a removed datacenter cannot be added again with its old Redis", async () => {
     const { peer = "", api = "" } = cluster.view.datacenters[2] ?? {};
     const body = JSON.stringify({ name: "dc-3b", peerUrl: peer, apiUrl: api });
     bodyOf(await cluster.api(1).request("POST", "/v1/cluster/replicas", { body, headers: json }), 202);

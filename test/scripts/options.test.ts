@@ -13,7 +13,7 @@ test("--help prints the comment that the program begins with", () => {
   assert.match(stdout, /^`npm run sim`: runs simulator seeds.*\n {2}--seeds N /s);
 });
 
-test("an option that is not known is named, with the same help", () => {
+test("an unknown option is reported with the help text", () => {
   const { status, stdout, stderr } = run("--seed", "4");
   assert.deepEqual([status, stdout], [2, ""]);
   assert.match(stderr, /^Unknown option '--seed'.*--seeds N /s);

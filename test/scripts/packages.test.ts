@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { sameVersions } from "../../scripts/setup/packages.mjs";
 
-describe("npm ci is needed unless what is installed is what is locked", () => {
+describe("npm ci is needed unless the installed packages match the lockfile", () => {
   const root = { version: "0.1.0" };
   const a = { version: "1.0.0" };
   const cases: {

@@ -34,7 +34,7 @@ for (const [signal, code] of [
   ["SIGTERM", 143],
   ["SIGINT", 130],
 ] as const) {
-  test(`${signal} ends every group that runs, also what a suite has started, in order`, async (t) => {
+  test(`${signal} shuts down every process group, including the processes that a suite started`, async (t) => {
     const folder = newFolder(t);
     // Two suites at once, each with a process below it.
     for (const name of ["a", "b"]) {

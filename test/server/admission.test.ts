@@ -55,7 +55,7 @@ describe("a server whose next request will wait for 2 s", () => {
     assert.equal(await (await loaded(0.5)).begin(), null);
   });
 
-  test("goes on with local requests", async () => {
+  test("still serves local requests", async () => {
     assert.equal(await (await loaded(1)).begin("cheap"), null);
   });
 

@@ -74,7 +74,7 @@ describe("/v1/instances", () => {
 });
 
 describe("health", () => {
-  test("ready, and the reasons where not", async (t) => {
+  test("/readyz reports readiness, or the reasons against it", async (t) => {
     const { app } = fakeApp();
     t.after(() => app.close());
     assert.equal((await app.inject({ url: "/healthz" })).statusCode, 200);
@@ -97,7 +97,7 @@ describe("health", () => {
     });
   }
 
-  test("metrics are those of the table", async (t) => {
+  test("/metrics serves the metrics of the table", async (t) => {
     const { meter, registry } = createMetrics(() => fakeReport());
     const { app } = fakeApp({ meter, metrics: registry });
     t.after(() => app.close());
@@ -151,7 +151,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
   );
 });
 
-describe("refused everywhere", () => {
+describe("rejected on every route", () => {
   const cases: {
     name: string;
     method: "GET" | "POST" | "PUT" | "OPTIONS" | "DELETE";

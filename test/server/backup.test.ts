@@ -93,7 +93,7 @@ describe("a backup", () => {
     assert.deepEqual([of("k0"), of("k-gone"), of("k99"), of("")], [["old", 1], ["new", 3], ["new", 2], null]);
   });
 
-  test("many times as many changes may come meanwhile as are kept, deletions among them: it is still one point of their order", async (t) => {
+  test("is a consistent snapshot even if more changes and deletes occur meanwhile than are retained", async (t) => {
     const store = newStore({ changesMax: 60 });
     for (let i = 0; i < 40; i++) await write(store, Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`k${i * 50 + n}`, "old"])));
     const points = new Set<bigint>([await store.digest()]);
@@ -131,7 +131,7 @@ describe("a backup", () => {
     await assert.rejects(restore(busy, other.url, begin), /not empty/);
   });
 
-  test("large values are read a few at once and go out one by one, also those that change meanwhile", async () => {
+  test("reads large values in small batches and streams them singly, including those that change meanwhile", async () => {
     const store = newStore();
     const large = "x".repeat(fixedLimits.valueBytesMax);
     for (let i = 0; i < 30; i++) await write(store, { [`k${i}`]: large });

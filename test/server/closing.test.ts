@@ -36,7 +36,7 @@ async function listening(t: TestContext, ...given: Parameters<typeof fakeApp>): 
   return app;
 }
 
-describe("a server that ends", () => {
+describe("a server that shuts down", () => {
   test("serves one last request on an idle connection, and takes no new connection", async (t) => {
     const app = await listening(t);
     const client = await connectTo(t, app);
@@ -88,7 +88,7 @@ describe("a server that ends", () => {
     assert.equal(silent.said() + waiting.said(), "");
   });
 
-  test("says of a write without a quorum which instance it is, before it closes the connection", async (t) => {
+  test("names the instance of a write without a quorum before it closes the connection", async (t) => {
     const cluster = await formed(t);
     const replica = cluster.replica(1);
     const app = await listening(t, { replica });

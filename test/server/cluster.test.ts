@@ -41,7 +41,7 @@ describe("/v1/cluster", () => {
     });
   });
 
-  test("is there before the replica has an identity, and without the coordinator", async (t) => {
+  test("responds before the replica has an identity, and without the coordinator", async (t) => {
     const report = fakeReport({
       status: "joining",
       clusterId: null,
@@ -208,7 +208,7 @@ describe("/v1/cluster", () => {
     assert.deepEqual(response.json().error, { code: "generationMismatch", message: "it is 4", generation: 4 });
   });
 
-  test("it is waited for as long as the client says", async (t) => {
+  test("the client's timeout bounds the wait for the coordinator", async (t) => {
     const { app } = fakeApp({ replica: fakeReplica({ coordinatorRequest: () => new Promise(() => {}) }) });
     t.after(() => app.close());
     const removal = (timeout: string) =>

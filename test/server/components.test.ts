@@ -10,7 +10,7 @@ import { loadSettings } from "../../server/settings/settings.ts";
 import { refuseUnsetClock } from "../../server/temporal/clock-check.ts";
 import { startRedis } from "../support/redis.ts";
 
-test("no cluster is begun in 1970", () => {
+test("bootstrap is refused if the clock is unset", () => {
   assert.throws(() => refuseUnsetClock(60_000), { message: /clock says 1970-01-01T00:01:00.000Z: set it/ });
   refuseUnsetClock(Date.now());
 });
@@ -58,7 +58,7 @@ describe("settings that contradict the cluster", () => {
   });
 });
 
-test("localhost is one address, also where it has two: what listens on the other one would not end in order", async (t) => {
+test("localhost binds only one address, because a second listener would not shut down gracefully", async (t) => {
   const both = [
     { address: "127.0.0.1", family: 4 },
     { address: "127.0.0.2", family: 4 },

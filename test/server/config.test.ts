@@ -18,7 +18,7 @@ const load = (flags: Flags = {}, environment: Environment = {}, files: Record<st
     },
   });
 
-test("by default: one datacenter on the loopback", () => {
+test("the default is one datacenter on loopback", () => {
   const settings = load();
   assert.deepEqual(
     {
@@ -66,7 +66,7 @@ test("flags win over the environment, the environment over the file", () => {
   assert.equal(load({}, { EPOXY_REDIS: "redis://a:1", REDIS_URL: "redis://b:1" }).storeUrl, "redis://a:1");
 });
 
-test("distances, secrets, tokens and the desired set", () => {
+test("WAN delays, secrets, tokens and the desired set are loaded", () => {
   const replicas = [{ name: "dc-1", peerUrl: "http://a:1", apiUrl: "http://a:2" }];
   const environment = {
     EPOXY_WAN: '{"dc-2":35.5}',
@@ -93,7 +93,7 @@ test("distances, secrets, tokens and the desired set", () => {
   assert.doesNotMatch(`${JSON.stringify(settings)} ${inspect(settings, { depth: 9 })}`, /aaaa|bbbb|tttt/);
 });
 
-test("its own URL is one that the coordinator takes back in a list of members", () => {
+test("a server's own URL is valid in a member list for the coordinator", () => {
   const spellings = [
     ["http://127.0.0.1:1/", "http://127.0.0.1:1"],
     ["HTTP://127.0.0.1:1", "http://127.0.0.1:1"],
@@ -108,7 +108,7 @@ test("a list of datacenters that the coordinator will refuse keeps no server fro
   assert.deepEqual(load({ config: "c.json" }, {}, { "c.json": JSON.stringify({ replicas }) }).replicas, replicas);
 });
 
-describe("refused, in words", () => {
+describe("invalid settings are rejected with the reason", () => {
   const cases: { name: string; flags?: Flags; environment?: Environment; file?: string; says: RegExp }[] = [
     { name: "a name", flags: { name: "a b" }, says: /name must be 1 to 63 letters/ },
     { name: "a cluster with a slash", flags: { cluster: "a/b" }, says: /cluster must be/ },
@@ -196,7 +196,7 @@ describe("refused, in words", () => {
     }
   });
 
-  test("all at once", () => {
+  test("all problems are reported together", () => {
     assert.throws(
       () => load({ name: "", apiListen: "x", redis: "y" }),
       (error: Error) => error instanceof ConfigError && error.problems.length === 3,
@@ -210,7 +210,7 @@ test("other addresses are accepted with a secret and tokens, or with an explicit
   assert.equal(load({ ...reachable, insecure: true }).insecure, true);
 });
 
-test("no secret in a log", () => {
+test("logged settings contain no secret", () => {
   const lines: string[] = [];
   const log = createLogger({ level: "info", fields: { name: "dc-1" } }, { write: (line: string) => void lines.push(line) });
   log.info({ req: { headers: { authorization: "canary" } }, peer: { secret: "canary", token: "canary", value: "canary" } }, "x");

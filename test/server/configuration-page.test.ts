@@ -55,7 +55,7 @@ describe("docs/configuration.md", () => {
     assert.deepEqual(flagsOf("config", "check").sort(), documented);
   });
 
-  test("and their help every log level", () => {
+  test("the commands' help lists every log level", () => {
     const help = buildProgram()
       .commands.find((each) => each.name() === "server")
       ?.options.find(({ long }) => long === "--log-level")?.description;
@@ -114,7 +114,7 @@ describe("docs/configuration.md", () => {
     }
   });
 
-  test("its example is taken as it is", () => {
+  test("has an example that loads unchanged", () => {
     const [, example = ""] = /```json\n([\s\S]*?)```/.exec(page) ?? [];
     assert.notEqual(byFile(JSON.parse(example)), running({ flags: {}, environment: {} }));
   });

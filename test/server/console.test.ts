@@ -89,7 +89,7 @@ test("one server responds for all datacenters, and says which are unreachable or
   assert.deepEqual(datacenters[1].own.stuck, [{ instance: "2.7", sinceMs: 3_000, recoveries: 1 }]);
 });
 
-test("a key: its value, its last versions newest first, deletes among them", async (t) => {
+test("a key's view has its value and recent versions, newest first, including deletes", async (t) => {
   const store = fakeChanges();
   const change = (key: string, text: string | null, version: number): Change => ({
     instance: anInstance,
@@ -119,7 +119,7 @@ test("a key: its value, its last versions newest first, deletes among them", asy
   assert.equal((await app.inject({ url: "/console/key" })).statusCode, 400);
 });
 
-test("a key whose changes are large: few of them are read for it, and its value is truncated between two characters", async (t) => {
+test("a key's view reads few large changes, and truncates the value at a character boundary", async (t) => {
   const store = fakeChanges();
   const text = "日本語".repeat(100_000);
   for (let version = 1; version <= 100; version++) {

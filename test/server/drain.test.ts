@@ -54,7 +54,7 @@ describe("a body over the limit", () => {
     },
   ];
   for (const { name, header, piece, end } of kinds) {
-    test(`${name}, from a slow client: 413 is read, and the connection goes on`, async (t) => {
+    test(`${name}, from a slow client: it gets 413, and the connection stays usable`, async (t) => {
       const { socket, said, saidMatches } = await connectTo(t, fakeApp().app);
       socket.write(head(header));
       const part = Buffer.alloc(big / 8, " ");
@@ -91,7 +91,7 @@ describe("an endless body is aborted", () => {
     return app;
   };
 
-  test("after so many bytes", async (t) => {
+  test("at the byte limit", async (t) => {
     const { socket, said, closed } = await connectTo(t, appWith({ ms: hangTimeoutMs, bytesMax: 1024 * 1024 }));
     socket.write(head("content-length: 1000000000"));
     const part = Buffer.alloc(64 * 1024);
@@ -102,7 +102,7 @@ describe("an endless body is aborted", () => {
     assert.match(said(), /^HTTP\/1\.1 413 /);
   });
 
-  test("after so long", async (t) => {
+  test("at the time limit", async (t) => {
     const { socket, said, closed } = await connectTo(t, appWith({ ms: 100, bytesMax: 1024 * 1024 }));
     socket.write(head("content-length: 1000000000"));
     await closed;

@@ -62,7 +62,7 @@ test("every datacenter counts a lease until it is revoked or expires", async (t)
   await untilIs(scrape, "epoxy_leases", 0);
 });
 
-test("each lost voter is one failure less that is tolerated, and a learner adds none", async (t) => {
+test("each lost voter lowers the fault tolerance by one, and a learner does not raise it", async (t) => {
   const cluster = await formed(t, { datacenters: 4, voters: 3 });
   await cluster.join(4);
   const [voter, learner] = [scraper(() => cluster.replica(1).report()), scraper(() => cluster.replica(4).report())];

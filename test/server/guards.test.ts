@@ -63,7 +63,7 @@ async function assertRefusals(t: TestContext, change: DepsChange, steps: readonl
   assert.deepEqual(replica.proposed, []);
 }
 
-test("without tokens, a request with every fault is refused for one after the other", (t) =>
+test("without tokens, the guards reject a request in a fixed order", (t) =>
   assertRefusals(t, {}, [
     ...routing,
     [/^403 .*allowedHosts/, ({ headers }) => Object.assign(headers, { host: "localhost:7110" })],

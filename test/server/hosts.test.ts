@@ -83,7 +83,7 @@ describe("CORS", () => {
     assert.deepEqual(await options([origin], "https://app.example.evil.example"), no);
   });
 
-  test("such a page may write, and can read a refusal", async () => {
+  test("a page of an allowed origin can write, and can read an error response", async () => {
     const { app } = fakeApp({ hosts, allowedOrigins: live([origin]) });
     const headers = { origin, "sec-fetch-site": "cross-site" };
     assert.equal((await app.inject({ ...put, headers })).statusCode, 200);
@@ -93,7 +93,7 @@ describe("CORS", () => {
   });
 });
 
-test("the peers' port refuses such pages too", async () => {
+test("the peer port rejects requests from pages of other sites", async () => {
   const app = buildPeerApp(fakePeerDeps(async () => assert.fail("it was handled")));
   const message = { method: "POST", url: "/v1/epoxy/message", payload: "x" } as const;
   assert.equal((await app.inject({ ...message, headers: { host: "evil.example", origin: "http://evil.example" } })).statusCode, 403);

@@ -230,7 +230,7 @@ describe("a GET with a condition", () => {
   }
 });
 
-test("a condition that is not met: whether nothing was written is known with an Idempotency-Key alone", async (t) => {
+test("a failed condition guarantees that nothing was written only with an Idempotency-Key", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
   replica.state.set("lock" as Key, { value: Buffer.from("worker-1"), version: 1 });
@@ -309,7 +309,7 @@ describe("refused, and nothing proposed", () => {
   }
 });
 
-test("an absent key is 404 with an error, its version beside", async (t) => {
+test("an absent key gets 404 with an error and its version", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
   replica.state.set("gone" as Key, { value: null, version: 9 });

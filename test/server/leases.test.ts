@@ -42,7 +42,7 @@ function sender(places: readonly { readonly apiUrl: string }[], scope = "write")
 
 const unknown = `00000000${"1".repeat(24)}`;
 
-test("a lease is granted, renewed, seen and ended, and its keys name it until they go with it", async (t) => {
+test("a lease is granted, renewed, read and revoked, and its keys are deleted with it", async (t) => {
   const { places } = await servedCluster(t, { tokens });
   const send = sender(places);
   const headers = { "idempotency-key": "grant" };
@@ -157,7 +157,7 @@ test("invalid input is refused with its position", async (t) => {
   assert.equal((await asReader(1, "GET /v1/leases")).status, 200);
 });
 
-test("a cluster of format 1 refuses all of it, says how to get it, and serves the rest", async (t) => {
+test("a cluster of format 1 refuses lease requests, explains the upgrade, and serves other requests", async (t) => {
   const { places } = await servedCluster(t, { tokens }, { newestFormat: 1 });
   const send = sender(places);
   const set = { json: { commands: [{ kind: "set", key: "a", value: "1", lease: unknown }] } };

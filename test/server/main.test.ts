@@ -28,7 +28,7 @@ test("SIGHUP does not end a process that has a file to reload, however early it 
   await assert.rejects(starting, /cannot be reached/);
 });
 
-test("a signal that comes while it starts ends it", async (t) => {
+test("a signal during startup ends the process", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const flags = {

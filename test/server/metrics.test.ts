@@ -115,7 +115,7 @@ test("a replica without its store is not ready, whatever it believes", async () 
   assert.deepEqual([await ready(true), await ready(false)], ["1", "0"]);
 });
 
-test("no alert rests on a sum since the start: it would never end, or end with a restart", () => {
+test("no alert uses a raw counter, which would fire until a restart", () => {
   assert.doesNotMatch(textOf("deploy/prometheus/alerts.yml"), /expr: \(?\w+_total(\{[^}]*\})? [<>=]/);
 });
 

@@ -103,7 +103,7 @@ describe("refused", () => {
     });
   }
 
-  test("one of them, and the others are served", async (t) => {
+  test("an invalid request does not fail the others", async (t) => {
     const { app, replica } = fakeApp();
     t.after(() => app.close());
     const wrong = [
@@ -204,7 +204,7 @@ test("a slow request holds up no other, and a closing server still responds to i
   await closing;
 });
 
-test("a large value is to be read alone, and the response to a write is whole", async (t) => {
+test("a large value must be read in its own request, but a write's response is never cut", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
   replica.state.set("large" as Key, { value: Buffer.alloc(fixedLimits.multiplexedResponseCharsMax, "x"), version: 1 });
@@ -220,7 +220,7 @@ test("a large value is to be read alone, and the response to a write is whole", 
   assert.equal(lines[2]?.body.current?.length, fixedLimits.multiplexedResponseCharsMax);
 });
 
-test("the metrics and the log have each request as if it came alone, and its trace goes on", async (t) => {
+test("each request is counted and logged separately, and its trace is propagated", async (t) => {
   const { meter, registry } = createMetrics(() => fakeReport());
   const written: Record<string, unknown>[] = [];
   const log = pino({ base: null, timestamp: false }, { write: (line: string) => void written.push(JSON.parse(line)) });

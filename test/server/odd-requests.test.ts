@@ -27,7 +27,7 @@ async function serve(t: TestContext) {
 }
 const end = ["connection: close", "", ""];
 
-test("a request line that names the server is about the same key", async (t) => {
+test("an absolute-form request target addresses the same key", async (t) => {
   const { replica, say } = await serve(t);
   const written = await say("PUT http://other:1/v1/kv/a%FF HTTP/1.1", "host: x", "content-length: 1", "connection: close", "", "v");
   assert.match(written, /^HTTP\/1.1 200 /);
@@ -44,12 +44,12 @@ test("a request has exactly one Host header, but for HTTP/1.0", async (t) => {
   assert.match(await say("GET /healthz HTTP/1.0", ...end), /^HTTP\/1.1 200 /);
 });
 
-test("an expectation that the server does not know is no reason to refuse", async (t) => {
+test("an unknown Expect header is ignored", async (t) => {
   const { say } = await serve(t);
   assert.match(await say("GET /healthz HTTP/1.1", "host: x", "expect: tea", ...end), /^HTTP\/1.1 200 /);
 });
 
-test("a length in characters instead of bytes: the surplus bytes do not hide the outcome of the rest", async (t) => {
+test("a Content-Length that is too short does not hide the outcome of the request", async (t) => {
   const { replica, say } = await serve(t);
   const responses = await say("PUT /v1/kv/a HTTP/1.1", "host: x", "content-length: 4", "", "Grüße aus Köln");
   assert.match(responses, /^HTTP\/1.1 200 .*connection: close.*"version":1/is);
@@ -57,7 +57,7 @@ test("a length in characters instead of bytes: the surplus bytes do not hide the
   assert.equal(replica.proposed.length, 1);
 });
 
-test("a body that is no HTTP in its middle was never whole, and nothing is proposed", async (t) => {
+test("a body with malformed framing is not proposed", async (t) => {
   const { replica, say } = await serve(t);
   assert.match(await say("PUT /v1/kv/a HTTP/1.1", "host: x", "transfer-encoding: chunked", "", "2", "ab", "zz", ""), /^HTTP\/1.1 400 /);
   assert.equal(replica.proposed.length, 0);
@@ -84,7 +84,7 @@ test("an unsupported body: the response names the supported ones", async (t) => 
   assert.deepEqual(await refused("POST", "/v1/proposals", form, "{}"), [415, "unsupportedMediaType", "this path takes application/json"]);
 });
 
-test("a part of a value, or a compressed one, is not taken for the value", async (t) => {
+test("a partial or compressed body is not stored as the value", async (t) => {
   const { replica, say } = await serve(t);
   const put = (header: string, ...body: string[]) => say("PUT /v1/kv/a HTTP/1.1", "host: x", "connection: close", header, ...body);
   assert.match(await put("content-range: bytes 4-6/10", "content-length: 3", "", "XYZ"), /^HTTP\/1.1 400 .*without Content-Range/s);
@@ -105,7 +105,7 @@ test("a part of a value, or a compressed one, is not taken for the value", async
     assert.match(await put(header, ...(/chunked/i.test(header) ? chunks : ["content-length: 3", "", "XYZ"])), /^HTTP\/1.1 200 /, header);
 });
 
-test("a trailer is no part of the value, a client may wait for 100 Continue, and a range of a value is all of it", async (t) => {
+test("trailers and Range are ignored, and 100 Continue is supported", async (t) => {
   const { say } = await serve(t);
   const head = ["PUT /v1/kv/a HTTP/1.1", "host: x", "connection: close"];
   assert.match(
@@ -116,7 +116,7 @@ test("a trailer is no part of the value, a client may wait for 100 Continue, and
   assert.match(await say(...head, "expect: 100-continue", "content-length: 1", "", "d"), /^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 200 /);
 });
 
-test("no cache keeps a response, whatever it is", async (t) => {
+test("no response is cacheable", async (t) => {
   const { app, say } = await serve(t);
   const of = async (url: string, method: "GET" | "PUT" | "POST" = "GET") =>
     `${url} ${(await app.inject({ method, url })).headers["cache-control"]}`;
@@ -150,7 +150,7 @@ test("the desired set may be written as /v1/cluster has it", async (t) => {
   assert.deepEqual(replica.asked[1], { name: "setReplicas", argument: { replicas: [entry], expectedGeneration: 4 } });
 });
 
-test("without a body its type does not matter: curl -d '' names one", async (t) => {
+test("the content type of an empty body is ignored, as curl -d '' sends one", async (t) => {
   const { app, replica } = fakeApp({
     replica: fakeReplica({ recover: () => Promise.reject(new EpoxyError("notFound", "there is none")) }),
   });
@@ -165,7 +165,7 @@ test("without a body its type does not matter: curl -d '' names one", async (t) 
   assert.deepEqual(replica.proposed, []);
 });
 
-test("a page that finds nothing itself says so as all others do", async (t) => {
+test("a missing static file gets the standard 404 response", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   const response = await app.inject({ url: "/docs/static/none" });

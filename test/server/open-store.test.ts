@@ -56,18 +56,18 @@ for (const { name, args = [], path = "", says } of cases)
     });
   });
 
-test("nothing there", async () => {
+test("an unreachable Redis is reported with its address and a remedy", async () => {
   const url = `redis://127.0.0.1:${await freePort()}`;
   await assert.rejects(open(url), {
     message: new RegExp(`^Redis at ${url} cannot be reached \\(connect ECONNREFUSED .*\\): start it, or`),
   });
 });
 
-test("a record of another one of its cluster", () => {
+test("a MOVED reply is explained as Redis Cluster", () => {
   assert.match(explain(new Error("MOVED 3443 127.0.0.1:7001")).what, /^is a cluster/);
 });
 
-test("an untrusted certificate", async (t) => {
+test("an untrusted certificate is reported", async (t) => {
   const port = await freePort();
   const redis = await startRedis({
     configuration(folder) {
@@ -87,7 +87,7 @@ test("an untrusted certificate", async (t) => {
   );
 });
 
-test("one that is still loading its data is waited for, and that is logged once", async (t) => {
+test("a Redis that is loading its data is waited for, and that is logged once", async (t) => {
   const redis = await startRedis({ args: ["--rdbcompression", "no", "--loading-process-events-interval-bytes", "1024"] });
   t.after(() => redis.stop());
   const client = new Redis(redis.url);

@@ -85,7 +85,7 @@ test("a value can be given as a file or as text", async () => {
   ]);
 });
 
-test("every header that a route reads", async () => {
+test("every header that a route reads is documented", async () => {
   const { paths } = await servedDocument();
   const headers = (path: string, method: string) =>
     paths[path]?.[method]?.parameters?.flatMap((each) => (each.in === "header" && each.required !== true ? [each.name] : []));

@@ -62,7 +62,7 @@ describe("a stream is refused", () => {
     });
   }
 
-  test("when its opening is repeated", async (t) => {
+  test("when its handshake is replayed", async (t) => {
     const { port } = await pair(t, { app: { secrets: [secret] } });
     const { signed, socket, status } = await rawStream(port, [secret]);
     assert.equal(status, 101);
@@ -149,7 +149,7 @@ test("backpressure stops a sender that never stops", async (t) => {
   socket.destroy();
 });
 
-test("other upgrades are ignored, as HTTP wants it", async (t) => {
+test("upgrades to other protocols are ignored, as HTTP requires", async (t) => {
   const { port, envelopes } = await pair(t);
   const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [small] });
   const path = "/v1/epoxy/message";

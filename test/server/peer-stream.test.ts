@@ -51,7 +51,7 @@ for (const secrets of [[], [secret]]) {
   });
 }
 
-test("traces, delays and errors are those of a message that is posted", async (t) => {
+test("streamed messages have the same traces, delays and errors as posted ones", async (t) => {
   const trace = `00-${"a".repeat(32)}-${"b".repeat(16)}-01`;
   const lines: string[] = [];
   const log = pino({ level: "debug" }, { write: (line: string) => void lines.push(line) });
@@ -81,8 +81,8 @@ test("traces, delays and errors are those of a message that is posted", async (t
   assert.ok(lines.some((line) => JSON.parse(line).traces?.[0] === trace));
 });
 
-describe("messages are posted as before where there is no upgrade", () => {
-  test("an older build", async (t) => {
+describe("messages fall back to POST without an upgrade", () => {
+  test("to a peer of an older build", async (t) => {
     const both = await pair(t);
     both.app.server.removeAllListeners("upgrade");
     const used = new Set<unknown>();
@@ -190,7 +190,7 @@ test("a joining replica that gets its id has a new stream", async (t) => {
   assert.equal(both.envelopes.at(-1)?.header.from, 5);
 });
 
-test("a stream is replaced after a minute, without a message beside it", async (t) => {
+test("a stream is replaced after a minute, without a fallback to POST", async (t) => {
   let aheadMs = 0;
   const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + aheadMs };
   const both = await streamed(t, { peers: { clock } });
@@ -208,7 +208,7 @@ test("a stream is replaced after a minute, without a message beside it", async (
   assert.equal(posts, 0);
 });
 
-test("a clock that goes wrong is noticed when the stream is to be replaced", async (t) => {
+test("clock skew is detected when the stream is replaced", async (t) => {
   let wrongMs = 0;
   const clock = { ...steadyClock, monotonicMs: () => steadyClock.monotonicMs() + wrongMs, wallMs: () => Date.now() + wrongMs };
   const both = await streamed(t, { app: { secrets: [secret] }, peers: { secrets: [secret], clock } });
@@ -221,7 +221,7 @@ test("a clock that goes wrong is noticed when the stream is to be replaced", asy
   );
 });
 
-test("a server that owes many responses gets further messages on other streams, and when all of these break, that is one failure", async (t) => {
+test("a server with many requests in flight gets more streams, and losing them all counts as one failure", async (t) => {
   const ends: (() => void)[] = [];
   let isSlow = false;
   const handle = (envelope: { readonly requests: readonly PeerRequest[] }) =>

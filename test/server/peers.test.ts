@@ -25,7 +25,7 @@ import { header, health, kvGet, large, pair, replyEnvelope, respond, secret, two
 const options = { timeoutMs: 30_000 };
 const connectPeer = createConnectPeer(live(null));
 
-test("requests of one moment share a message, and each has its own response", async (t) => {
+test("concurrent requests share a message, and each gets its own response", async (t) => {
   const { peers, envelopes } = await pair(t);
   const keys = Array.from({ length: 30 }, (_, i) => `k${i}`);
   const responses = await Promise.all(keys.map((key) => peers.request(two, kvGet(key), options)));
@@ -65,7 +65,7 @@ test("a deferrable request shares the message of an urgent one, and goes alone i
   assert.equal(envelopes.length, 2);
 });
 
-test("traces go beside the message, and into the receiver's log", async (t) => {
+test("traces are sent with the message, and logged by the receiver", async (t) => {
   const requested: { traces?: string[]; kinds?: string[]; peer?: number }[] = [];
   const log = pino({ level: "debug", base: null }, { write: (line: string) => void requested.push(JSON.parse(line)) });
   const { peers } = await pair(t, { app: { log } });
@@ -77,7 +77,7 @@ test("traces go beside the message, and into the receiver's log", async (t) => {
   assert.deepEqual([reported?.traces, reported?.kinds, reported?.peer, others], [[trace], ["recover"], header(two).from, []]);
 });
 
-test("slow kinds go alone; number and bytes split a message", async (t) => {
+test("slow requests are not batched, and a batch is split by count and size", async (t) => {
   const { peers, envelopes } = await pair(t);
   await Promise.all([
     peers.request(two, kvGet("a"), options),
@@ -159,7 +159,7 @@ describe("an unreachable peer", () => {
     });
   }
 
-  test("nobody listens, no address, not a URL, no longer a member", async (t) => {
+  test("a request fails on a closed port, a missing or invalid address, and a removed member", async (t) => {
     const { peers, url, app } = await pair(t, { handle: () => new Promise(() => {}) });
     t.after(() => app.server.closeAllConnections());
     await assert.rejects(peers.requestUrl("http://127.0.0.1:1", 0, health, options), /connection refused/);
@@ -173,7 +173,7 @@ describe("an unreachable peer", () => {
   });
 });
 
-test("an address that is no member is reached with the id it shall have", async (t) => {
+test("a joining datacenter is reached by its URL, under its future id", async (t) => {
   const { peers, url, envelopes } = await pair(t);
   assert.equal((await peers.requestUrl(url, 0, health, options)).reply.kind, "healthOk");
   assert.equal((await peers.requestUrl(`${url}/`, 7 as ReplicaId, health, options)).reply.kind, "healthOk");
@@ -248,7 +248,7 @@ describe("the peer port refuses", () => {
     assert.equal((await peers.request(two, health, options)).reply.kind, "healthOk");
   });
 
-  test("and an error of our own is 500 without its text", async (t) => {
+  test("with 500 and no details after an internal error", async (t) => {
     const { peers } = await pair(t, { handle: () => Promise.reject(new Error("canary")) });
     await assert.rejects(
       peers.request(two, health, options),
@@ -256,7 +256,7 @@ describe("the peer port refuses", () => {
     );
   });
 
-  test("an EpoxyError of the replica by its status", async (t) => {
+  test("with the status of the replica's EpoxyError", async (t) => {
     const { peers } = await pair(t, { handle: () => Promise.reject(new EpoxyError("notReady", "starting")) });
     await assert.rejects(
       peers.request(two, health, options),
@@ -288,7 +288,7 @@ describe("signed messages", () => {
     });
   }
 
-  test("a changed body, path or sender", async (t) => {
+  test("a tampered body, path or sender is rejected", async (t) => {
     const { app, envelopes } = await pair(t, { app: { secrets: [secret] } });
     const body = encodeRequest(LATEST_VERSION, { header: header(two), requests: [health] });
     const sign = (sender: RequestHeader, path = "/v1/epoxy/message") =>

@@ -318,7 +318,7 @@ describe("errors that the replica throws", () => {
     assert.match(response.json().error.message, /more than 3\.5 MiB.* nothing was done.* several requests/);
   });
 
-  test("beyond inFlightMax: 429 at once", async (t) => {
+  test("a proposal beyond inFlightMax gets 429 at once", async (t) => {
     let release: () => void = () => {};
     const held = new Promise<void>((resolve) => {
       release = resolve;

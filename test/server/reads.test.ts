@@ -12,7 +12,7 @@ import { fakeApp, fakeReplica } from "./fake-replica.ts";
 const post = (payload: object, headers: Record<string, string> = {}) => ({ method: "POST", url: "/v1/reads", headers, payload }) as const;
 const absent: KeyState = { value: null, version: 0 };
 
-test("entries in the requested order, an absent key with its version", async (t) => {
+test("entries come in the requested order, and an absent key has its version", async (t) => {
   const { app, replica } = fakeApp();
   t.after(() => app.close());
   const stored = { "a//b": "1", "x/../y": "2", "%2F": "3", "\xff": "4" };
@@ -37,7 +37,7 @@ test("entries in the requested order, an absent key with its version", async (t)
   assert.deepEqual(replica.proposed, [], "a read logs nothing");
 });
 
-test("as many keys as a proposal may have, few at a time, each with the mode and what is left of the time", async (t) => {
+test("the maximum number of keys is read a few at a time, each with the read mode and the remaining timeout", async (t) => {
   const requests: string[] = [];
   let inFlight = 0;
   let most = 0;
@@ -59,7 +59,7 @@ test("as many keys as a proposal may have, few at a time, each with the mode and
   assert.equal(most, fixedLimits.readKeysMax);
 });
 
-test("all or nothing: one that cannot be read fails the request as a GET of it would", async (t) => {
+test("one failed read fails the whole request with the error of a GET", async (t) => {
   const read: Replica["read"] = async (key) => {
     if (key === "b") throw new EpoxyError("noQuorum", "too few datacenters");
     return absent;
@@ -70,7 +70,7 @@ test("all or nothing: one that cannot be read fails the request as a GET of it w
   assert.deepEqual([many.statusCode, many.body, many.headers["retry-after"]], [503, one.body, "1"]);
 });
 
-test("a response that would be too large ends the reading", async (t) => {
+test("reading stops once the response would be too large", async (t) => {
   let reads = 0;
   const read = async () => {
     reads++;
@@ -128,7 +128,7 @@ test("a token of scope read is enough, and without tokens a page of another orig
   assert.deepEqual([await from("cross-site"), await from("same-origin")], [403, 200]);
 });
 
-test("under overload local reads go on, and the others count by their keys", async (t) => {
+test("under overload, local reads are served, and other reads are weighted by their keys", async (t) => {
   const waiting: (() => void)[] = [];
   const read: Replica["read"] = (_key, mode) =>
     mode === "local" ? Promise.resolve(absent) : new Promise((resolve) => waiting.push(() => resolve(absent)));

@@ -41,7 +41,7 @@ test("a datacenter with a Temporal of its own queries the coordinator's", async 
   assert.deepEqual(await seen(app), shown);
 });
 
-test("its own Temporal hangs: the coordinator's response still arrives", async (t) => {
+test("the coordinator's response arrives although the local Temporal hangs", async (t) => {
   const url = await listening(t, 2, { id: 2, url: nowhere }, async () => learning);
   const { app } = datacenter(t, 1, { id: 2, url }, () => new Promise(() => {}));
   assert.deepEqual(await seen(app), shown);
@@ -52,7 +52,7 @@ test("a shared Temporal responds without the other datacenter", async (t) => {
   assert.deepEqual(await seen(app), shown);
 });
 
-test("two that take each other for the coordinator's, and one that cannot be reached: not known", async (t) => {
+test("the state is unknown if two datacenters name each other as coordinator, or the coordinator is unreachable", async (t) => {
   const url = await listening(t, 2, { id: 1, url: nowhere }, nothing);
   assert.equal(await seen(datacenter(t, 1, { id: 2, url }, nothing).app), null);
   assert.equal(await seen(datacenter(t, 1, { id: 2, url: nowhere }, () => Promise.reject(new Error("down"))).app), null);

@@ -11,7 +11,7 @@ import { until } from "../support/wait.ts";
 
 const EVERY_MS = 5;
 
-test("a Redis at its maxmemory: not ready, with the reason and one line, until it has been raised", async (t) => {
+test("a server whose Redis is at maxmemory is not ready and logs that once, until the limit is raised", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const lines: string[] = [];

@@ -10,7 +10,7 @@ const textOf = (path: string) => readFileSync(new URL(`../../${path}`, import.me
 const [api, peerMessages] = textOf("docs/http-api.md").split("## Between datacenters");
 const documented = (text: string, pattern: RegExp) => [...text.matchAll(pattern)].map(([, name]) => name as string).sort();
 
-test("every route", async (t) => {
+test("every route is documented", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   const { paths } = (await app.inject({ url: "/openapi.json" })).json() as { paths: Record<string, Record<string, { deprecated?: true }>> };
@@ -30,7 +30,7 @@ test("every route", async (t) => {
   );
 });
 
-test("every header of a request", async (t) => {
+test("every request header is documented", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   type Operation = { readonly parameters?: readonly { readonly in: string; readonly name: string }[] };
@@ -46,7 +46,7 @@ test("every header of a request", async (t) => {
   );
 });
 
-test("every command", () => {
+test("every command is documented", () => {
   const visible = (command: Command) =>
     command
       .createHelp()
@@ -71,7 +71,7 @@ test("every command", () => {
   );
 });
 
-test("every message between datacenters", () => {
+test("every peer message is documented", () => {
   const files = readdirSync(new URL("../../protocol/wire", import.meta.url)).filter((name) => name.endsWith(".bare"));
   const schemas = files.map((name) => textOf(`protocol/wire/${name}`)).join("\n");
   // Later formats add their messages in the unions MoreRequest and MoreReply.

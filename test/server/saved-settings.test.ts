@@ -56,7 +56,7 @@ describe("the config file", () => {
 });
 
 describe("variables", () => {
-  test("line ends and quotes around them do not count", () => {
+  test("surrounding newlines and quotes are stripped", () => {
     const plain = {
       EPOXY_NAME: "paris",
       EPOXY_BOOTSTRAP: "true",
@@ -69,7 +69,7 @@ describe("variables", () => {
     assert.equal(load({ EPOXY_API_URL: '""' }).apiUrl, "http://127.0.0.1:7110");
   });
 
-  test("one that nothing reads is reported with the nearest name", () => {
+  test("an unknown variable is reported with the nearest name", () => {
     const kubernetes = { EPOXY_PORT: "tcp://10.0.0.1:7110", EPOXY_SERVICE_HOST: "10.0.0.1", EPOXY_PORT_7110_TCP_ADDR: "10.0.0.1" };
     const { warnings, storeUrl } = load({
       EPOXY_REDIS_URL: "redis://10.9.9.9:6379",
@@ -85,7 +85,7 @@ describe("variables", () => {
     ]);
   });
 
-  test("another program's that overrules the config file is reported", () => {
+  test("another program's variable that overrides the config file is reported", () => {
     const file = '{"redis": "redis://ours:1", "name": "paris", "temporal": "a:1"}';
     const { storeUrl, sources, warnings } = load({ REDIS_URL: "redis://theirs:1", TEMPORAL_ADDRESS: "a:1", EPOXY_CLUSTER: "eu" }, file, {
       name: "lima",
@@ -96,7 +96,7 @@ describe("variables", () => {
     assert.deepEqual(load({ EPOXY_REDIS: "redis://a:1", REDIS_URL: "redis://theirs:1" }, file).warnings, []);
   });
 
-  test("every address of the machine has three spellings", () => {
+  test("the wildcard address has three spellings", () => {
     for (const apiListen of [":7110", "*:7110", "0.0.0.0:7110"])
       assert.deepEqual(load({ EPOXY_API_URL: "http://a" }, "{}", { apiListen, insecure: true }).apiListen, { host: "0.0.0.0", port: 7110 });
   });
@@ -105,11 +105,11 @@ describe("variables", () => {
 describe("secrets and tokens", () => {
   const secretsOf = (environment: Environment, file?: Uint8Array) => load(environment, file).peerSecrets.map((each) => each.reveal());
 
-  test("a peer secret is taken as it is: an older version signs with all of it", () => {
+  test("a peer secret is used verbatim, because an older version signs with all of it", () => {
     for (const text of [`${secret}\n`, `"${secret}"`, `${secret}\r`]) assert.deepEqual(secretsOf({ EPOXY_PEER_SECRET: text }), [text]);
   });
 
-  test("quotes around nothing are none", () => {
+  test("empty quotes count as unset", () => {
     const { peerSecrets, tokens } = load({ EPOXY_PEER_SECRET: secret, EPOXY_PEER_SECRET_PREVIOUS: '""', EPOXY_READ_TOKEN: "''" });
     assert.deepEqual([peerSecrets.length, tokens.length], [1, 0]);
   });
@@ -121,7 +121,7 @@ describe("secrets and tokens", () => {
     assert.deepEqual([peerSecrets.map((each) => each.reveal()), warnings], [[secret, secret.toUpperCase()], []]);
   });
 
-  test("one of other bytes that an older version took is read as by that one, and reported", () => {
+  test("a file in another encoding that an older version accepted is read as before, with a warning", () => {
     const { peerSecrets, warnings } = inFile(Buffer.alloc(32, 0xe9));
     assert.deepEqual(
       peerSecrets.map((each) => each.reveal()),
@@ -130,13 +130,13 @@ describe("secrets and tokens", () => {
     assert.match(warnings.join(), /EPOXY_PEER_SECRET_FILE s is not text in UTF-8/);
   });
 
-  test("one that was never taken is refused by its place", () =>
+  test("a file that no version accepted is rejected with its line and column", () =>
     assert.throws(
       () => inFile(Buffer.from("caf\xe9", "latin1")),
       (error: Error) => error instanceof ConfigError && /FILE s: line 1, column 4/.test(error.message),
     ));
 
-  test("a token loses its line end, and is refused where none so long can be sent", () => {
+  test("a token's trailing newline is stripped, and a token that is too long is rejected", () => {
     assert.equal(load({ EPOXY_READ_TOKEN: `${secret}\n` }).tokens[0]?.token.reveal(), secret);
     assert.deepEqual(problemsOf({ EPOXY_READ_TOKEN: "t".repeat(4_097) }), ["the read token has 4097 characters; at most 4096"]);
   });

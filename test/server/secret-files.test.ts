@@ -72,7 +72,7 @@ for (const [how, save] of Object.entries(savings))
     assert.deepEqual([settings.warnings, await tlsFaults(settings), settings.files.length], [[], [], files.length]);
   });
 
-describe("a comment is no secret", () => {
+describe("a comment is not a secret", () => {
   const secretsOf = ({ tokens, peerSecrets, storeUrl, temporalApiKey }: ReturnType<typeof load>) => [
     ...[...tokens.map(({ token }) => token), ...peerSecrets, temporalApiKey].map((secret) => secret?.reveal()),
     storeUrl,
@@ -92,7 +92,7 @@ describe("a comment is no secret", () => {
       }
     });
 
-  test("but a file's only line is, and a file of several comments is refused", () => {
+  test("a file's only line is a secret even if it looks like a comment, and a file of several comments is refused", () => {
     for (const name of ["EPOXY_PEER_SECRET_FILE", "EPOXY_ADMIN_TOKEN_FILE", "EPOXY_STORE_PASSWORD_FILE", "TEMPORAL_API_KEY_FILE"]) {
       const settings = load({ [name]: `\n${long}\n\n` });
       assert.match(secretsOf(settings).join(), /(#|%23)rotated-on/, name);
@@ -103,7 +103,7 @@ describe("a comment is no secret", () => {
     }
   });
 
-  test("and a token that is commented out is refused, with a warning, unless it is in quotes", async (t) => {
+  test("a token that is commented out is refused with a warning, unless it is in quotes", async (t) => {
     const { live, reload, logged } = followVolume(t, { EPOXY_ADMIN_TOKEN_FILE: `# ${long}\n"#${oldToken}"\n${newToken}` });
     const { app } = fakeApp({ tokens: live.tokens });
     t.after(() => app.close());

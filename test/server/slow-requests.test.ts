@@ -48,7 +48,7 @@ test("an unknown outcome has its instance in the log too, and a malformed trace 
   assert.ok(!("trace" in (lines[0] ?? {})));
 });
 
-test("so has a request whose client did not wait for the response", async (t) => {
+test("a request whose client disconnected is logged with its instance", async (t) => {
   const { lines, log } = logged();
   const gone = new AbortController();
   const propose = () => {
@@ -63,7 +63,7 @@ test("so has a request whose client did not wait for the response", async (t) =>
   await until("there is a line", () => lines.some(({ status }) => status === 499));
 });
 
-test("a slow second is logged as ten lines, and how many more there were", async (t) => {
+test("at most ten slow requests are logged per second, with a count of the rest", async (t) => {
   const { lines, log } = logged();
   let nowMs = 0;
   const clock = { ...steadyClock, monotonicMs: () => nowMs };

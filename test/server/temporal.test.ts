@@ -32,7 +32,7 @@ console.log(JSON.stringify([before, await Promise.resolve().then(tracked)]));
 process.exit(0);
 `;
 
-test("promises are not tracked after a query to Temporal: that slows every one of them", () => {
+test("a query to Temporal leaves promise tracking off, which would slow every promise", () => {
   const temporal = new URL("../../server/temporal/client.ts", import.meta.url).href;
   const out = execFileSync(process.execPath, ["--import", "tsx", "--input-type=module", "--eval", probeScript, temporal], {
     encoding: "utf8",
@@ -40,7 +40,7 @@ test("promises are not tracked after a query to Temporal: that slows every one o
   assert.deepEqual(JSON.parse(out), [false, false]);
 });
 
-test("the profile in Temporal's own config file counts where Epoxy's settings say nothing, and the defaults come last", (t) => {
+test("Epoxy's settings override Temporal's config profile, which overrides the defaults", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-temporal-"));
   const env = process.env as { TEMPORAL_CONFIG_FILE?: string };
   const before = env.TEMPORAL_CONFIG_FILE;

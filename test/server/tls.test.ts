@@ -242,7 +242,7 @@ describe("the settings say what is wrong with a certificate", () => {
     ["no key given", files(), /^api-tls-cert and api-tls-key belong together: set both$/, { apiTlsCert: "cert" }],
     ["a URL without it", files(), /^peer-url begins with http:\/\/, but the port speaks TLS/, { peerUrl: "http://127.0.0.1:7111" }],
   ];
-  test("nothing, in the example of SECURITY.md", () => {
+  test("the example of SECURITY.md has no problem", () => {
     const example = JSON.parse(blocksOf("SECURITY.md").find(({ text }) => text.includes("TlsCa"))?.text ?? "");
     const contents: Record<string, string> = { "c.json": JSON.stringify(example), [example.peerTlsCa]: ours.cert };
     for (const name of ["api", "peer"]) Object.assign(contents, { [`${name}.pem`]: own.cert, [`${name}.key`]: own.key });

@@ -7,20 +7,20 @@ import { createMemoryCluster, set } from "../support/virtual-cluster.ts";
 const trace = (n: number) => `00-${n.toString(16).padStart(32, "0")}-00f067aa0ba902b7-01`;
 
 describe("headers", () => {
-  test("a malformed traceparent is none", () => {
+  test("a malformed traceparent is ignored", () => {
     assert.equal(traceOf({ traceparent: trace(1) }), trace(1));
     for (const bad of ["", "x", trace(0), trace(1).replace("00-", "ff-"), trace(1).toUpperCase().replace("F", "G"), `${trace(1)}-`]) {
       assert.equal(traceOf({ traceparent: bad }), null, bad);
     }
   });
 
-  test("one of a later version goes on as one of the first", () => {
+  test("a traceparent of a later version is propagated as version 00", () => {
     const later = (rest: string) => traceOf({ traceparent: `cc${trace(1).slice(2, -2)}${rest}` });
     assert.deepEqual([later("01"), later("ff-what-will-be"), later("02")], [trace(1), trace(1), `${trace(1).slice(0, -2)}00`]);
     assert.deepEqual([later("01x"), later("1"), traceOf({ traceparent: trace(0).replace("00-", "cc-") })], [null, null, null]);
   });
 
-  test("one trace is a traceparent, several are named beside, and no more than eight", () => {
+  test("one trace is sent as traceparent, and up to eight in a separate header", () => {
     const through = (...numbers: number[]) => tracesOf(traceHeaders(new Set(numbers.map(trace))));
     assert.deepEqual(traceHeaders(new Set()), {});
     assert.deepEqual(traceHeaders(new Set([trace(1)])), { traceparent: trace(1) });

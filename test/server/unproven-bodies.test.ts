@@ -47,7 +47,7 @@ test("an invalid signature is refused before the body has arrived", async (t) =>
   assert.equal(await statusOf(begin(port, stranger)), 401);
 });
 
-test("messages signed as by version 0.1.0 are taken, and bounded all together", async (t) => {
+test("messages signed as by version 0.1.0 are accepted, under one shared size limit", async (t) => {
   const begin = strangerOf(t);
   const { app, port, envelopes } = await pair(t, { app: { secrets: [secret] } });
   const whole = async (headers: Record<string, string>) => {

@@ -58,7 +58,7 @@ async function open(url: string, headers: Record<string, string>) {
   return { response, take, text: () => text, close: () => response.destroy() };
 }
 
-test("puts and deletes from now on, in order, under a prefix", async (t) => {
+test("a watch streams new puts and deletes under a prefix, in order", async (t) => {
   const { store, watch } = await serve(t);
   store.push(change(value("a1", "before", 1)));
   const watcher = await watch("?prefix=a");
@@ -74,7 +74,7 @@ test("puts and deletes from now on, in order, under a prefix", async (t) => {
   watcher.close();
 });
 
-test("exactly one key, and not those that begin with it", async (t) => {
+test("a watch of one key omits longer keys with that prefix", async (t) => {
   const { store, watch, url } = await serve(t);
   const watcher = await watch("?key=a%2F1&after=i:0-0");
   store.push(change(value("a/1", "1", 1), value("a/12", "2", 1)));
@@ -108,7 +108,7 @@ test("on request the stream reports its staleness, after the changes before that
   for (const watcher of [withProgress, other]) watcher.close();
 });
 
-test("previous values only on request, and only where they are known", async (t) => {
+test("previous values are sent only on request, and only if they are known", async (t) => {
   const replica = fakeReplica({ keepPrevious: async () => {} });
   const { store, watch } = await serve(t, { replica });
   store.push(change(value("a", "1", 1)));
@@ -127,7 +127,7 @@ test("previous values only on request, and only where they are known", async (t)
   without.close();
 });
 
-test("goes on after any event's id, also in the middle of a change", async (t) => {
+test("a watch resumes after any event id, even in the middle of a change", async (t) => {
   const { store, watch } = await serve(t);
   store.push(change(value("a", "1", 1)));
   store.push(change(value("b", "2", 1), value("c", "3", 1), value("d", "4", 1)));
@@ -146,7 +146,7 @@ test("goes on after any event's id, also in the middle of a change", async (t) =
   }
 });
 
-test("changes are read once for all, by few at a time: each may be of megabytes", async (t) => {
+test("changes are read once for all watchers, in small pages", async (t) => {
   const { store, watch } = await serve(t);
   const push = (from: number, to: number) => {
     for (let i = from; i <= to; i++) store.push(change(value(`k${i}`, "v", 1)));
@@ -188,7 +188,7 @@ test("changes are read once for all, by few at a time: each may be of megabytes"
   assert.ok(read.length < (100 * watchers.length) / 4, `${read.length} changes were read`);
 });
 
-test("a position no longer kept gives a gap, and the stream goes on from now", async (t) => {
+test("an expired position gives a gap, and the stream continues from the present", async (t) => {
   const { store, watch } = await serve(t);
   for (const key of ["a", "b", "c"]) store.push(change(value(key, "1", 1)));
   store.forgetBefore(3);
@@ -214,7 +214,7 @@ test("a corrupt change is skipped with a gap: a watcher that resumes before it w
   watcher.close();
 });
 
-test("the position of another datacenter, or of lost storage, is a gap: never taken for one of ours", async (t) => {
+test("a position of another datacenter or of lost storage gives a gap", async (t) => {
   const { store, watch } = await serve(t);
   for (const key of ["a", "b", "c"]) store.push(change(value(key, "1", 1)));
   const watcher = await watch("?after=0123456789ab:0-1");
@@ -222,7 +222,7 @@ test("the position of another datacenter, or of lost storage, is a gap: never ta
   watcher.close();
 });
 
-test("a delete is an event of its own, an empty value is a put, and a key that never was has none", async (t) => {
+test("a delete has its own event, an empty value is a put, and deleting an absent key has no event", async (t) => {
   const { store, watch } = await serve(t);
   store.push(change(value("deleted", null, 2), value("empty", "", 1)));
   const watcher = await watch("?after=i:0-0");
@@ -237,7 +237,7 @@ test("a delete is an event of its own, an empty value is a put, and a key that n
   watcher.close();
 });
 
-test("a stream says where it is before its first event, so that nothing is missed when it breaks", async (t) => {
+test("a stream sends its position before its first event, so a reconnect misses nothing", async (t) => {
   const { store, watch } = await serve(t);
   for (const key of ["a", "b"]) store.push(change(value(key, "1", 1)));
   const first = await watch("?prefix=z");
@@ -376,7 +376,7 @@ test("a watcher that connects while Redis is slow counts, and is dropped when it
   });
 });
 
-test("how many changes are kept is stated where the request is described", async (t) => {
+test("the API description states how many changes are retained", async (t) => {
   const { app } = fakeApp();
   t.after(() => app.close());
   const { paths } = (await app.inject({ url: "/openapi.json" })).json();

@@ -146,7 +146,7 @@ export function describeClientPackage(name: string, install: (folder: string) =>
       await run(t, made);
     });
 
-    test("has types that fit, for Node's own resolution and for bundlers, without those of Node", () => {
+    test("has types that compile under Node and bundler resolution, without Node's types", () => {
       mkdirSync(join(folder, "typed"));
       writeFileSync(join(folder, "typed", "package.json"), '{ "type": "module" }');
       writeFileSync(join(folder, "typed", "main.ts"), typed);

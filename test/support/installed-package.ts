@@ -56,7 +56,7 @@ export function describeInstalled(name: string, install: (folder: string) => voi
         encoding: "utf8",
       });
 
-    test("its types are found and fit, for Node's own resolution and for bundlers", () => {
+    test("its types compile under Node and bundler resolution", () => {
       const node = compile("--module", "nodenext");
       assert.equal(node.status, 0, node.stdout);
       const bundler = compile("--module", "preserve", "--moduleResolution", "bundler", "--noEmit");

@@ -23,7 +23,7 @@ test("the details name each replica's stage, lag, time left and error, and what 
   assert.match(text, /Last changes:\n\n- 1970-01-01 00:00:00 \(3\) add dc-9/);
 });
 
-test("the line for /v1/cluster says who does what", () => {
+test("the summary for /v1/cluster names each replica's stage", () => {
   assert.equal(detailLine([]), "the cluster is as desired");
   assert.equal(detailLine([learning]), "dc-4: learning, 900 instances behind");
 });

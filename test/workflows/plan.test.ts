@@ -27,7 +27,7 @@ function view(voters: readonly number[], members: readonly ReturnType<typeof mem
 const NONE: Desired = { generation: 0, wanted: [], after: [], nextTicket: 1, settledIds: [] };
 const settled = (v: ClusterView) => adopt(NONE, v, 7);
 
-describe("next step of a wanted replica", () => {
+describe("the next step of a desired replica", () => {
   const learnt = { "4": learnIdOf(member(4) as never) };
   const cases: { name: string; voters: number[]; it: Change; learned: Record<string, string>; want?: boolean; step: string | null }[] = [
     { name: "its store is not known: health check", voters: [1], it: { incarnation: null }, learned: {}, step: "check" },
@@ -49,8 +49,8 @@ describe("next step of a wanted replica", () => {
   }
 });
 
-describe("next step of a replica that shall go", () => {
-  test("marked, then no voter, then gone", () => {
+describe("the next step of a leaving replica", () => {
+  test("it is marked as leaving, loses its vote, and is removed", () => {
     const steps = [
       view([1, 2], [member(1), member(2)]),
       view([1, 2], [member(1), member(2, { leaving: true })]),
@@ -110,14 +110,14 @@ describe("next step of a replica that shall go", () => {
     assert.deepEqual(nextStep({ desired, learned: {}, view: now }, "x1"), { kind: "handOver", id: 1, to: 3 });
   });
 
-  test("it hands over also where it stays as a learner, and not to another one that shall be one", () => {
+  test("the coordinator also hands over if it becomes a learner, and never to a future learner", () => {
     const now = view([1, 3, 4], [member(1, { voter: false }), member(3, { voter: false }), member(4)]);
     const wanted = [1, 3, 4].map((id) => ({ ticket: `r${id}`, id, ...url(id), voter: id === 4 }));
     assert.deepEqual(nextStep({ desired: { ...NONE, wanted }, learned: {}, view: now }, "r1"), { kind: "handOver", id: 1, to: 4 });
   });
 });
 
-test("a coordinator that restarts has only unfinished business to do", () => {
+test("a restarted coordinator only resumes unfinished changes", () => {
   const now = view([1, 2, 3], [member(1), member(2), member(3, { leaving: true }), member(4, { incarnation: null })]);
   assert.deepEqual(unfinished({ desired: settled(now), learned: {}, view: now }), ["r4", "x3"]);
 });
@@ -185,7 +185,7 @@ describe("refused requests", () => {
   });
 });
 
-describe("a replacement that comes to nothing", () => {
+describe("an abandoned replacement", () => {
   const three = [member(1), member(2), member(3)];
   const before = view([1, 2, 3], three);
   const copying = view([1, 2, 3], [...three, member(4)]);
@@ -236,7 +236,7 @@ describe("a replacement that comes to nothing", () => {
     assert.deepEqual(ids(accept(replacing(), came, 0, "removeReplica", { id: 4 }).desired), [1, 2]);
   });
 
-  test("those who wait for two stay where one came and the other one is removed", () => {
+  test("replicas that wait for two replacements stay if one has joined and the other is removed", () => {
     const requested = accept(settled(before), before, 0, "setReplicas", { replicas: [1, 4, 5].map(url) }).desired;
     const came = view([1, 2, 3, 4], [...three, member(4), member(5)]);
     const { desired } = accept(withId(withId(requested, "n1", 4), "n2", 5), came, 0, "removeReplica", { id: 5 });
@@ -263,7 +263,7 @@ describe("a replacement that comes to nothing", () => {
   });
 });
 
-test("a cancel leaves a learner what it was, however far its way to a vote", () => {
+test("a cancel keeps a learner a learner, however far its promotion has got", () => {
   const before = settled(view([1, 2], [member(1), member(2), member(5, { voter: false })]));
   for (const voter of [false, true]) {
     const now = view([1, 2], [member(1), member(2), member(5, { voter })]);

@@ -113,7 +113,7 @@ describe("Temporal's UI", { skip: noBrowser }, () => {
     await screenshot("temporal-steps");
   });
 
-  test("refuses at once what cannot be, in words", async () => {
+  test("rejects an invalid update at once, with the reason", async () => {
     await sendUpdate("addReplica", { name: osaka.name, peerUrl: "http://127.0.0.1:9", apiUrl: osaka.apiUrl });
     await ui.until("the refusal", `document.body.innerText.includes("two replicas would have the name osaka")`);
     await screenshot("temporal-refused");

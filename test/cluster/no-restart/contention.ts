@@ -70,11 +70,11 @@ function names(prefix: string, count: number): string[] {
 describe("three datacenters", () => {
   const apis = () => [1, 2, 3].map((i) => cluster.api(i));
 
-  test("100 keys, each wanted by all three at once: one winner each", async () => {
+  test("each of 100 keys that three datacenters contend for has one winner", async () => {
     await race(names("race", 100), new Map(apis().map((api, i) => [`dc-${i + 1}`, api])), apis());
   });
 
-  test("two writers in one datacenter, on two server processes of one Redis or on one", async () => {
+  test("each key has one winner when writers share a server or a Redis", async () => {
     const writers = new Map([
       ["dc-1a", cluster.api(1, 1)],
       ["dc-1b", cluster.api(1, 2)],
@@ -102,7 +102,7 @@ describe("three datacenters", () => {
     }
   });
 
-  test("with one of them stopped the others go on, and nothing waits for it", async (t) => {
+  test("two datacenters commit writes without waiting for a paused third", async (t) => {
     // Some of its proposals stop in the middle.
     const half = names("stopped", 40).map((key) => claim(cluster.api(3), key, "dc-3").catch(() => null));
     await sleep(30);
@@ -128,7 +128,7 @@ describe("three datacenters", () => {
     }
   });
 
-  test("one of two server processes killed: the other goes on as the same replica, and nothing is added twice or lost", async () => {
+  test("when one of a replica's two servers is killed, the other serves, and no add is lost or applied twice", async () => {
     const [first] = cluster.pids(1, "server");
     let responded = 0;
     let doubtful = 0;
@@ -150,7 +150,7 @@ describe("three datacenters", () => {
     for (const api of [cluster.api(1, 2), cluster.api(3)]) assert.equal(Number(await api.value("halved")), sum);
   });
 
-  test("the first ones of the others are killed as well: the second ones go on, and reach each other", async () => {
+  test("the second servers form a quorum after every first server is killed", async () => {
     for (const i of [2, 3]) process.kill(cluster.pids(i, "server")[0] as number, "SIGKILL");
     for (const i of [1, 2, 3]) {
       await eventually(`a write at dc-${i}`, hangTimeoutMs, async () => {

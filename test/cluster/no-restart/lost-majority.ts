@@ -36,7 +36,7 @@ describe("a majority is lost", () => {
   const put = (key: string, value: string, timeoutMs: number) =>
     alone().put(key, value, { headers: { "epoxy-timeout-ms": `${timeoutMs}` } });
 
-  test("the other two killed: no promise, and local reads for as long as it stands", async () => {
+  test("the survivor refuses writes and linearizable reads, and serves local reads", async () => {
     // The Redis of dc-2 is lost already.
     for (let i = 0; i < 50; i++) bodyOf(await (i % 2 === 0 ? alone() : fourth.api).put(`kept/${i % 20}`, `value ${i}`), 200);
     for (let i = 30; i < 50; i++)
@@ -53,7 +53,7 @@ describe("a majority is lost", () => {
     assert.equal((await alone().request("GET", "/v1/cluster")).status, 200);
   });
 
-  test("they are lost for good: it is backed up, and a new cluster has its keys and versions", async (t) => {
+  test("a backup of the survivor restores its keys and versions into a new cluster", async (t) => {
     const folder = mkdtempSync(join(tmpdir(), "epoxy-backup-"));
     t.after(() => rmSync(folder, { recursive: true }));
     const file = join(folder, "epoxy.backup");

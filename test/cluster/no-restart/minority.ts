@@ -14,7 +14,7 @@ describe("a minority alone", () => {
   const put = (key: string, value: string, timeoutMs: number) =>
     alone().put(key, value, { headers: { "epoxy-timeout-ms": `${timeoutMs}` } });
 
-  test("the other two stopped: 504 with the instance for what was proposed, 503 for the rest, local reads as ever", async (t) => {
+  test("without a quorum, proposed writes get 504 with their instance, new requests get 503, and local reads succeed", async (t) => {
     const { instance } = await alone().run({ kind: "set", key: "before", value: "there" });
     cluster.pause(2);
     cluster.pause(3);
@@ -85,7 +85,7 @@ describe("a minority alone", () => {
     assert.equal(await cluster.api(3).value("after"), "healed");
   }
 
-  test("a Redis that may lose data does not count: its server says so and does not vote until that is fixed", async () => {
+  test("a server whose Redis is not durable reports that, and does not vote until it is fixed", async () => {
     const redis = cluster.view.datacenters[2]?.redis ?? "";
     await queryRedis(redis, [["CONFIG", "SET", "appendfsync", "everysec"]]);
     await eventually("dc-3 says so", hangTimeoutMs, async () => /appendfsync/.test((await cluster.api(3).request("GET", "/readyz")).text));

@@ -47,11 +47,11 @@ function linesOf(text: string, wanted: RegExp): string[] {
   return text.split("\n").filter((line) => wanted.test(line));
 }
 
-describe("a Redis that is not fit", () => {
+describe("an unusable Redis", () => {
   const running: ChildProcess[] = [];
   after(() => running.forEach((child) => void child.kill("SIGKILL")));
 
-  test("not durable: it says so in one line, serves no proposals, and serves them once that is fixed", async (t) => {
+  test("a server logs once that Redis is not durable, and refuses proposals until it is", async (t) => {
     const redis = await startRedis({ args: ["--appendonly", "no"] });
     t.after(() => redis.stop());
     const server = await startServer(redis.url, "--bootstrap");
@@ -79,7 +79,7 @@ describe("a Redis that is not fit", () => {
     bodyOf(await server.api.put("a", "b"), 200);
   });
 
-  test("not reachable: one line, exit code 1", async () => {
+  test("a server exits with code 1 and one line if Redis is unreachable", async () => {
     const server = await startServer(`redis://127.0.0.1:${await freePort()}`, "--bootstrap");
     running.push(server.child);
     assert.equal(await server.ended, 1);
@@ -91,7 +91,7 @@ describe("a Redis that is not fit", () => {
 describe("in a cluster of three", () => {
   const redisOf = (datacenter: number) => cluster.view.datacenters[datacenter - 1]?.redis ?? "";
 
-  test("another cluster's data, or another datacenter's: one line, exit code 1", async () => {
+  test("a server exits with code 1 and one line on the data of another cluster or datacenter", async () => {
     for (const more of [
       ["--cluster", "other"],
       ["--cluster", "other", "--bootstrap"],
@@ -104,7 +104,7 @@ describe("in a cluster of three", () => {
     assert.equal(await second(3).isReady(), true);
   });
 
-  test("without a name: one more server of that datacenter, which says how it is called", async (t) => {
+  test("a server with the default name serves its store's datacenter, and logs that datacenter's name", async (t) => {
     const server = await startServer(redisOf(2));
     t.after(() => server.child.kill("SIGKILL"));
     await eventually("it serves", hangTimeoutMs, () => server.api.isReady());
@@ -113,7 +113,7 @@ describe("in a cluster of three", () => {
     await eventually("it says so", hangTimeoutMs, async () => server.said().includes('datacenter \\"dc-2\\"; the settings call it'));
   });
 
-  test("a Redis outage: dc-2 says so in one line and stays up, and the others go on", async () => {
+  test("during a Redis outage, dc-2 logs one line and stays up, and the others serve", async () => {
     // The whole datacenter was paused earlier, and may have logged this then.
     const lines = () => linesOf(cluster.log("dc-2-server-2", 1_000), /does not vote/);
     const before = lines().length;

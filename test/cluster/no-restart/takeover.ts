@@ -29,7 +29,7 @@ const votersAre = async (api: Api, voters: string) => {
   return replicas.every(({ status }) => status === "active") && replicas.map(({ id }) => id).join() === voters;
 };
 
-test("takeover from a datacenter that is lost, while another one waits to be added", { timeout: scaled(240_000) }, async (t) => {
+test("a takeover from a lost coordinator completes a pending join", { timeout: scaled(240_000) }, async (t) => {
   fourth = await startDatacenter(cluster, "dc-4");
   const { api, peerUrl, apiUrl } = fourth;
   fourth.signal("SIGSTOP");

@@ -36,7 +36,7 @@ describe("the desired set in a config file", () => {
       .map(({ name }) => name)
       .join();
 
-  test("a datacenter that was written into it becomes a voter; another datacenter's file counts for nothing", async () => {
+  test("a datacenter in the coordinator's file becomes a voter, and other datacenters' files are ignored", async () => {
     desire(tokyo);
     tokyo.signal("SIGHUP", "server");
     desire(paris, tokyo);
@@ -45,14 +45,14 @@ describe("the desired set in a config file", () => {
     assert.doesNotMatch(tokyo.log(), /are desired now|not taken/);
   });
 
-  test("a file that is wrong changes nothing, and the log says what is wrong", async () => {
+  test("an invalid file changes nothing, and its error is logged", async () => {
     writeFileSync(file, '{"replicas":[{"name":"paris"}]}');
     paris.signal("SIGHUP", "server");
     await eventually("it is reported", hangTimeoutMs, () => /peerUrl.*were not taken/.test(paris.log()));
     assert.equal(await voters(), "paris,tokyo");
   });
 
-  test("one that was taken out is removed, also where Temporal comes back only later", async () => {
+  test("a datacenter that is deleted from the file is removed, even if Temporal is down at first", async () => {
     desire(paris);
     const pid = cluster.view.temporal.pid as number;
     const before = paris.log().length;

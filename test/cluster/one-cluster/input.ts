@@ -77,7 +77,7 @@ describe("bad input", () => {
     });
   }
 
-  test("other paths and methods", async () => {
+  test("unknown paths and methods are rejected", async () => {
     const api = cluster.api(2);
     refusedWith(await api.request("GET", "/v1/nothing"), 404, "notFound");
     refusedWith(await api.request("GET", "/v1/proposals"), 405, "methodNotAllowed");
@@ -87,7 +87,7 @@ describe("bad input", () => {
     refusedWith(await api.request("PUT", "/v1/kv/bad", { body: Buffer.alloc(1024 * 1024 + 1) }), 413, "tooLarge");
   });
 
-  test("garbage, another version and another content type on the peer port", async () => {
+  test("the peer port rejects garbage, an unknown version and a wrong content type", async () => {
     const peer = apiAt(cluster.view.datacenters[0]?.peer ?? "");
     const bare = { "content-type": "application/octet-stream" };
     const path = "/v1/epoxy/message";
@@ -100,7 +100,7 @@ describe("bad input", () => {
     refusedWith(await peer.request("POST", path, { body: "{}", headers: json }), 415, "unsupportedMediaType");
   });
 
-  test("a member that lies about a decision, and one that sends the coordinator invalid JSON", async () => {
+  test("a member's conflicting commit and invalid JSON for the coordinator are rejected", async () => {
     const { header } = await say(1, learnerHeader, [{ kind: "healthCheck" }]);
     const { replies: hello } = await say(2, learnerHeader, [{ kind: "healthCheck" }]);
     const [reported] = hello;
@@ -146,7 +146,7 @@ describe("bad input", () => {
     return decodeReply(1, new Uint8Array(await response.arrayBuffer()));
   }
 
-  test("none of it was proposed, and no process was restarted", async () => {
+  test("no bad input was proposed, and no process was restarted", async () => {
     for (const i of [1, 2, 3]) assert.equal(await cluster.api(i).value("bad"), null);
     const { entries } = bodyOf<{ entries: readonly unknown[] }>(await cluster.api(1).request("GET", "/v1/kv"), 200);
     assert.deepEqual(entries, []);

@@ -48,7 +48,7 @@ describe("keys and values", () => {
     });
   }
 
-  test("the keys . and .. by proposals", async () => {
+  test("the keys . and .. work in proposals", async () => {
     await propose(1, [
       { kind: "set", key: ".", value: "one" },
       { kind: "set", key: "..", value: "two" },
@@ -63,7 +63,7 @@ describe("keys and values", () => {
     );
   });
 
-  test("values: empty, all bytes, 1 MiB; and HEAD", async () => {
+  test("empty, binary and 1 MiB values round-trip, and HEAD works", async () => {
     await written(kv(1, "PUT", "value/empty", ""));
     const empty = await kv(2, "GET", "value/empty");
     assert.deepEqual([empty.status, empty.text, empty.headers["content-type"]], [200, "", "application/octet-stream"]);
@@ -75,7 +75,7 @@ describe("keys and values", () => {
     assert.deepEqual(value, { base64: large.toString("base64") });
   });
 
-  test("a version never repeats: a deleted key keeps it, and conditions go by it", async () => {
+  test("a version never repeats: a deleted key keeps it, and conditions compare against it", async () => {
     const [first, deleted, again] = [
       await written(kv(1, "PUT", "version", "one")),
       await written(kv(2, "DELETE", "version")),
@@ -174,7 +174,7 @@ describe("keys and values", () => {
     assert.equal(await cluster.api(1).value("once/n"), null);
   });
 
-  test("a list goes through any number of keys in byte order, page by page, without the deleted", async () => {
+  test("a list pages through the keys in byte order, and omits deleted keys", async () => {
     const keys = Array.from({ length: 400 }, (_, n) => bytes(0xf0, n >> 8, n & 0xff));
     await propose(
       1,

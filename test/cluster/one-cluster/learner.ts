@@ -13,7 +13,7 @@ type ClusterBody = {
 describe("a learner", () => {
   const view = async (datacenter: number) => bodyOf<ClusterBody>(await cluster.api(datacenter).request("GET", "/v1/cluster"), 200);
 
-  test("has local reads, lists and /v1/cluster, and says of the rest what it is", async () => {
+  test("serves local reads, lists and /v1/cluster, and refuses other requests with notReady", async () => {
     const learner = cluster.api(4);
     bodyOf(await cluster.api(1).put("learned", "yes"), 200);
     await eventually("it has been notified", hangTimeoutMs, async () => (await learner.value("learned", "local")) === "yes");
@@ -35,7 +35,7 @@ describe("a learner", () => {
     bodyOf(await cluster.api(1).request("DELETE", "/v1/kv/learned"), 200);
   });
 
-  test("is removed like any other", async () => {
+  test("can be removed like a voter", async () => {
     bodyOf(await cluster.api(2).request("DELETE", "/v1/cluster/replicas/4"), 202);
     await eventually("three are left", hangTimeoutMs, async () => (await view(1)).replicas.map(({ id }) => id).join() === "1,2,3");
     await eventually("it knows", hangTimeoutMs, async () => (await view(4)).replica.status === "removed");

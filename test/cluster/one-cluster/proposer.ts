@@ -19,7 +19,7 @@ type Claim = { readonly key: string; readonly who: string; readonly answer: ApiR
 
 describe("a proposer that crashes", () => {
   for (const moment of moments) {
-    test(`killed ${moment} ms after it began`, async (t) => {
+    test(`each key keeps one outcome if the proposer is killed after ${moment} ms`, async (t) => {
       const keys = namesOf(`killed/${moment}`);
       // The others want every second key as well.
       const claims = [
@@ -58,7 +58,7 @@ describe("a proposer that crashes", () => {
   }
 
   for (const moment of moments) {
-    test(`stopped ${moment} ms after it began, and going on later`, async (t) => {
+    test(`each key keeps one outcome if the proposer is paused after ${moment} ms and resumes later`, async (t) => {
       const keys = namesOf(`stopped/${moment}`);
       const claims = claimAll(1, keys);
       await sleep(moment);

@@ -130,7 +130,7 @@ describe("services over a real cluster", () => {
     cache.end();
   });
 
-  test("every operation of the client, at all three datacenters", async () => {
+  test("every client operation works across the three datacenters", async () => {
     const [first, second, third] = [clientAt(1), clientAt(2), clientAt(3)];
     const { version } = await first.put("ops/k", "one");
     assert.deepEqual(await second.get("ops/k"), { key: "ops/k", value: "one", version });
@@ -163,7 +163,7 @@ describe("services over a real cluster", () => {
     assert.equal((await third.get("ops/n"))?.value, "22");
   });
 
-  test("a watch goes on over kill -9 of its server and of its Redis, without a loss and without anything twice", async () => {
+  test("a watch survives kill -9 of its server and its Redis, without lost or duplicate events", async () => {
     const watcher = clientAt(1);
     const writer = clientAt(2, 3);
     const stop = new AbortController();

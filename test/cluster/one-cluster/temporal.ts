@@ -40,7 +40,7 @@ describe("Temporal", () => {
     return ["EpoxyPhase", "EpoxyDatacenter", "EpoxyEpoch", "EpoxyVoters"].map((name) => searchAttributes[name]);
   };
 
-  test("the coordinator's workflow and one of each replica, on their datacenters' queues", async () => {
+  test("the coordinator and each replica have a workflow on their datacenter's task queue", async () => {
     const found = [];
     for (const id of ["coordinator", "replica/1", "replica/2", "replica/3"]) {
       const { type, taskQueue, status } = await client.workflow.getHandle(`epoxy/default/${id}`).describe();
@@ -54,7 +54,7 @@ describe("Temporal", () => {
     ]);
   });
 
-  test("its queries, and the search attributes by which it is found", async () => {
+  test("the coordinator responds to queries, and is found by its search attributes", async () => {
     await eventually("it is settled", hangTimeoutMs, async () => (await view(1)).reconfiguration?.phase === "settled");
     const { epoch, replicas } = await view(1);
     const config = await coordinator().query<{ epoch: number; coordinator: number; replicas: readonly Member[] }, []>("clusterConfig");
@@ -77,7 +77,7 @@ describe("Temporal", () => {
     });
   });
 
-  test("a whole change by signals alone: refusals, progress and the end stand in the details", async () => {
+  test("signals alone complete a change, and the details show refusals, progress and completion", async () => {
     await coordinator().signal("addReplica", { nme: "dc-5" });
     await eventually("the refusal can be read", hangTimeoutMs, async () =>
       /addReplica.*refused|refused.*addReplica/i.test(await details()),
@@ -116,7 +116,7 @@ describe("Temporal", () => {
     await eventually("the view says so", hangTimeoutMs, async () => (await view(1)).reconfiguration?.phase === "settled");
   });
 
-  test("over HTTP any datacenter takes the same: 202, 400, 404, 409", async () => {
+  test("any datacenter takes membership changes over HTTP, and responds with 202, 400, 404 or 409", async () => {
     const send = (datacenter: number, method: string, path: string, body?: object): Promise<ApiResponse> =>
       cluster
         .api(datacenter)
@@ -140,7 +140,7 @@ describe("Temporal", () => {
     bodyOf(await send(2, "PATCH", "/replicas/3", { apiUrl: third.apiUrl }), 202);
   });
 
-  test("while it hangs: changes are refused with 503, the rest goes on; afterwards all is as before", async () => {
+  test("while Temporal hangs, membership changes get 503 and other requests succeed, and it recovers afterwards", async () => {
     const pid = cluster.view.temporal.pid as number;
     const worker = apiAt(`http://127.0.0.1:${cluster.port + 19}`);
     await eventually("its worker is ready", hangTimeoutMs, () => worker.isReady());

@@ -8,7 +8,7 @@ import { temporal } from "../support/coordinator.ts";
 
 const DAY_MS = 24 * 3_600_000;
 
-test("a clock that differs from Temporal's begins no cluster, and the check leaves nothing in Temporal", async () => {
+test("bootstrap is refused if the clock differs from Temporal's, and the check leaves nothing in Temporal", async () => {
   const warnings: string[] = [];
   const quiet = () => {};
   const log = { debug: quiet, info: quiet, warn: (_: object, text: string) => void warnings.push(text), error: quiet };

@@ -20,7 +20,7 @@ const moved = (id: number, n: number) => `http://10.${id}.0.${n}:7111`;
 
 // Every message changes the desired set, and every change counts the generation up by one: what was lost would be missing there, and
 // what was taken twice is no change.
-test("no update and no signal is lost while it goes on as new under load", () =>
+test("continue-as-new under load loses no update or signal", () =>
   withCoordinator([1, 2, 3, 4, 5, 6], "continue-as-new-under-load", { historyEventsMax: 30 }, async (run) => {
     const settings = { cluster: run.name, address: temporal.address, namespace: temporal.namespace ?? "default" };
     const server = createTemporal({ settings, self: () => 1 as never, clusterId: () => "c1", ownTerm: async () => 0, log });

@@ -66,7 +66,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       assert.equal((await refusal(update("removeReplica", { id: 2 }))).code, "notFound");
     }));
 
-  test("many at once go in one epoch", () =>
+  test("removes several replicas in one epoch", () =>
     withCoordinator([1, 2, 3, 4, 5, 6, 7], "remove-many", { batchMs: 10_000 }, async ({ cluster, update, settled }) => {
       cluster.consensusMs = 50;
       const { generation } = await update("setReplicas", { replicas: [1, 2, 3].map(newMember) });
@@ -81,14 +81,14 @@ describe("coordinator", { concurrency: 4 }, () => {
       assert.deepEqual(cluster.members.removed, [4, 5, 6, 7]);
     }));
 
-  test("removes them in any order, and what is written is what replicas can read", () =>
+  test("removes replicas in any order, and writes only member lists that replicas can read", () =>
     withCoordinator([1, 2, 3], "remove-two", {}, async ({ cluster, update, settled }) => {
       await settled((await update("removeReplica", { id: 3 })).generation);
       await settled((await update("removeReplica", { id: 2 })).generation);
       assert.deepEqual(cluster.members.removed, [2, 3]);
     }));
 
-  test("replaces: the new one votes before the old one goes, at the very same address", () =>
+  test("a replacement at the same address votes before the old replica is removed", () =>
     withCoordinator([1, 2, 3], "replace", {}, async ({ cluster, update, settled }) => {
       const { generation } = await update("replaceReplica", { id: 3, by: newMember(3) });
       await settled(generation);
@@ -212,7 +212,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       assert.deepEqual(cluster.voters(), [1, 2, 3, 4]);
     }));
 
-  test("a change with unreachable voters is retried soon, and takes in others meanwhile", () =>
+  test("a change with unreachable voters is retried without the delay of a failed change, and later changes are accepted", () =>
     withCoordinator([1, 2, 3], "voters-away", { failedHoldMs: 60_000 }, async ({ cluster, update, settled, now }) => {
       cluster.voterChangesAway = 4;
       await update("addReplica", newMember(4));
@@ -285,7 +285,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       );
     }));
 
-  test("a message of the wrong shape is refused, and holds nothing up", () =>
+  test("a malformed message is rejected, and blocks nothing", () =>
     withCoordinator([1, 2], "wrong-shapes", {}, async ({ handle, update, settled }) => {
       for (const args of [[], [null], [{ id: 2, status: "active", learnId: 7 }]]) await handle.signal("replicaStatusChanged", ...args);
       for (const args of [[], [{ generation: 1 }]])
@@ -309,7 +309,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       );
     }));
 
-  test("expectedGeneration compares, and the same set again changes nothing", () =>
+  test("expectedGeneration is a precondition, and repeating the desired set changes nothing", () =>
     withCoordinator([1], "generations", {}, async ({ update, settled }) => {
       const { generation } = await update("setReplicas", { replicas: [1, 2].map(newMember), expectedGeneration: 0 });
       assert.equal(generation, 1);
@@ -320,7 +320,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       await settled(generation);
     }));
 
-  test("goes on in a new run, also in the middle of a change", () =>
+  test("continues as new, even in the middle of a change", () =>
     withCoordinator([1, 2, 3], "continue-as-new", { historyEventsMax: 40 }, async ({ cluster, name, update, settled }) => {
       cluster.down.add(newMember(9).peerUrl);
       await update("addReplica", newMember(9));
@@ -334,7 +334,7 @@ describe("coordinator", { concurrency: 4 }, () => {
       assert.notEqual(described.raw.workflowExecutionInfo?.firstRunId, described.runId, "it went on as new");
     }));
 
-  test("one that is cancelled ends, and does not fail its last task for ever", () =>
+  test("a cancelled coordinator ends, and does not fail its last workflow task forever", () =>
     withCoordinator([1, 2, 3], "cancelled", {}, async ({ handle, now }) => {
       await until("it is idle", async () => (await now()).phase === "settled");
       await handle.cancel();

@@ -102,7 +102,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
-  test("goes on with the sources that it was last given, when the first ones are gone", async () => {
+  test("switches to the latest sources when the first ones are gone", async () => {
     const { seen, replica } = learner(3);
     seen.down.add(1);
     await withDatacenter("other-sources", replica, async ({ temporal: server }) => {
@@ -113,7 +113,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
-  test("a signal of the wrong shape changes nothing, and holds nothing up", async () => {
+  test("a malformed signal changes nothing, and blocks nothing", async () => {
     const { seen, replica } = learner(3);
     await withDatacenter("wrong-shapes", replica, async ({ temporal: server }) => {
       await server.workflows.beginLearning({ learnId: "a", sources: [1] as never });
@@ -126,7 +126,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
-  test("goes on in another worker from the last heartbeat", async () => {
+  test("resumes in another worker from the last heartbeat", async () => {
     const { seen, replica } = learner(60);
     seen.pageMs = 25;
     await withDatacenter("worker-restart", replica, async ({ start, stop, temporal: server }) => {
@@ -162,7 +162,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
-  test("the coordinator through the server: updates, refusals, what /v1/cluster shows", async () => {
+  test("the server forwards updates to the coordinator, and reports its refusals and its state", async () => {
     const cluster = createFakeCluster([1]);
     await withDatacenter("idle", fakeReplica(cluster, 1), async ({ temporal: server }) => {
       cluster.onLearn = (id, learnId) =>
@@ -213,7 +213,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
-  test("in a shared Temporal the run of the datacenter that had the coordinator gives way, once the members say so", async () => {
+  test("in a shared Temporal, the former coordinator's run is replaced once the members name a new one", async () => {
     const name = "shared";
     const cluster = createFakeCluster([1, 2]);
     const workflowId = messages.coordinatorWorkflowId(name);

@@ -32,7 +32,7 @@ async function withServer(cluster: string, waitsMs: number, body: (server: Serve
 
 const move = (server: Server, apiUrl: string) => server.workflows.coordinatorUpdate("updateReplica", { id: 2, apiUrl });
 
-test("where no worker has ever come, a change says which one is missing, and for which Temporal", () =>
+test("if no worker has ever run, a change names the missing worker and its Temporal", () =>
   withServer("workless", 200, async (server) => {
     await server.ensureWorkflows({ self: 1 as never, members: { coordinator: 1 as never } });
     const reason = new RegExp(`no worker of datacenter 1 has polled Temporal at ${temporal.address} for work .*epoxy-workless-dc-1`);
@@ -40,7 +40,7 @@ test("where no worker has ever come, a change says which one is missing, and for
   }));
 
 // While a step waits for a worker, Temporal buffers one query and rejects all others at once. That is no response of the workflow.
-test("after a restart a change waits for the worker, whatever else is queried; before it is there nothing is sent", async () => {
+test("after a restart, a change is not sent until the worker is up, despite other queries", async () => {
   const cluster = createFakeCluster([1, 2, 3]);
   const ends = new AbortController();
   const runs: Run[] = [];
@@ -153,7 +153,7 @@ async function firstRun(handle: WorkflowHandle): Promise<string | null | undefin
 }
 
 // The last one: what it removes is missing for the others, too.
-test("a Temporal without the search attributes: what a worker finds, the error of a change, and that it goes on once they are there", async () => {
+test("missing search attributes are reported by the worker and by a change, which succeeds once they are registered", async () => {
   const { connection } = temporal;
   const requested = () => missingSearchAttributes(connection, "default");
   assert.deepEqual(await requested(), []);

@@ -11,7 +11,7 @@ import { createFakeCluster, fakeReplica, newMember } from "../support/cluster.ts
 import { leavesAsItIs, log, type Run, refusal, temporal, withCoordinator } from "../support/coordinator.ts";
 
 describe("the next coordinator", { concurrency: 4 }, () => {
-  test("a coordinator started from nothing goes on from what the replicas hold", () => {
+  test("a coordinator without state resumes from the replicas' member list", () => {
     const cluster = createFakeCluster([1, 2, 3]);
     const joining = { ...newMember(4), id: 4, voter: true, incarnation: null, leaving: false };
     const members = cluster.members.members.map((m) => (m.id === 3 ? { ...m, leaving: true } : m));
@@ -116,7 +116,7 @@ describe("the next coordinator", { concurrency: 4 }, () => {
         await handle.result();
       }));
 
-  test("a coordinator's datacenter that shall be a learner hands over first", () =>
+  test("the coordinator's datacenter hands over before it becomes a learner", () =>
     withCoordinator([1, 2, 3], "hand-over-learner", {}, async ({ cluster, update, handle }) => {
       await update("setReplicas", { replicas: [{ ...newMember(1), voter: false }, newMember(2), newMember(3)] });
       await handle.result();
@@ -264,7 +264,7 @@ describe("the next coordinator", { concurrency: 4 }, () => {
       }
     }));
 
-  test("a cluster restored under its old name gets nothing of what was wanted of the lost one", () =>
+  test("a cluster restored under its old name inherits no pending changes", () =>
     withCoordinator([1, 2], "restored", {}, async ({ cluster, name, update, settled, now, handle }) => {
       cluster.down.add(newMember(9).peerUrl);
       const lost = await update("setReplicas", { replicas: [1, 2, 3, 9].map(newMember) });
@@ -313,7 +313,7 @@ describe("the next coordinator", { concurrency: 4 }, () => {
       assert.deepEqual(cluster.chain, restored.chain);
     }));
 
-  test("one that takes over in the same Temporal is given the pending changes, though the old one has no worker any more", async () => {
+  test("a takeover in the same Temporal inherits the pending changes, although the old coordinator has no worker", async () => {
     const cluster = createFakeCluster([1, 2, 3]);
     cluster.down.add(newMember(9).peerUrl);
     let name = "";
@@ -357,7 +357,7 @@ describe("the next coordinator", { concurrency: 4 }, () => {
     }
   });
 
-  test("two at once: the one that was taken over stops, no id is given twice, and the newer one completes its changes", () =>
+  test("of two concurrent coordinators the older stops, the newer completes its changes, and no id is assigned twice", () =>
     withCoordinator([1, 2, 3], "taken-over", {}, async ({ cluster, update, handle }) => {
       cluster.changeMs = 400;
       await update("addReplica", newMember(4));

@@ -158,7 +158,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
   });
 });
 
-describe("the past and the copies of a key in the console", { skip: noBrowser }, () => {
+describe("a key's history and replicas in the console", { skip: noBrowser }, () => {
   test("a deleted key is restored from its history", async (t) => {
     const [client, key, long] = [clientOf(t), "key-screen/theme", `${"light ".repeat(100)}end`];
     await client.put(key, long);
