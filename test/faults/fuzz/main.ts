@@ -15,6 +15,7 @@ import { Secret } from "../../../server/access/secret.ts";
 import { apiAt, bodyOf, NoResponse } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { type Random, randomOf } from "../../support/mutations.ts";
+import { eventually } from "../../support/wait.ts";
 import { forged, forgeries, path, signed, wholeMessages } from "./messages.ts";
 import { headerOf, sendPeer } from "./peer-port.ts";
 import { addRun, type FuzzRun } from "./report.ts";
@@ -61,7 +62,6 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
  */
 const preload = `import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { eventually } from "../../support/wait.ts";
 process.env.EPOXY_PEER_SECRET = process.env.FUZZ_PEER_SECRET;
 setFlagsFromString("--expose-gc");
 const collect = runInNewContext("gc");
