@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { freeUrl, runCli, startStub } from "./api-stub.ts";
 
-test("https where http is spoken, and a redirect", async (t) => {
+test("explains an https URL of a plain HTTP server, and names the target of a redirect", async (t) => {
   const stub = await startStub(() => ({ status: 301, headers: { location: "https://kv.example/v1" } }));
   t.after(() => stub.close());
   const [tls, put, backup] = await Promise.all([
@@ -30,7 +30,7 @@ test("a server that is not Epoxy is reported, and no key is called absent", asyn
   assert.deepEqual([html?.code, missing?.code], [1, 1]);
 });
 
-test("a password in an address is in no message, and keeps no command from working", async (t) => {
+test("accepts a URL with a password, and never prints the password", async (t) => {
   const stub = await startStub(() => ({ status: 200, body: { key: "k", value: "v", version: 1 } }));
   t.after(() => stub.close());
   const send = (api: string, command = ["get", "k"]) => runCli([...command, "--timeout", "1", "--api", api]);
@@ -49,7 +49,7 @@ test("a password in an address is in no message, and keeps no command from worki
   }
 });
 
-test("doctor looks at the certificates that datacenters show each other", async (t) => {
+test("doctor reports an expired peer certificate", async (t) => {
   const dayMs = 86_400_000;
   const old = issue(createCa("ours"), ["far.example"], { fromMs: Date.now() - 9 * dayMs, days: 8 });
   const peer = createServer(old).listen(0, "127.0.0.1");

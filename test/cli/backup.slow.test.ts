@@ -11,7 +11,7 @@ import { eventually } from "../support/wait.ts";
 import { begin } from "./partial-backup.ts";
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-  test(`${signal} in the middle`, async (t) => {
+  test(`${signal} during a backup deletes the partial file`, async (t) => {
     const { folder, args } = await begin(t, () => undefined);
     const child = spawn(process.execPath, [launcher, ...args], { stdio: "ignore" });
     const ended = once(child, "exit");

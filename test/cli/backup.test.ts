@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { runCli } from "./api-stub.ts";
 import { begin } from "./partial-backup.ts";
 
-test("a connection that breaks in the middle", async (t) => {
+test("a backup exits with 4 and leaves no file if its connection breaks", async (t) => {
   const { url, folder, args } = await begin(t, (response) => response.destroy());
   const { code, stderr } = await runCli(args);
   assert.equal(code, 4, stderr);
@@ -15,7 +15,7 @@ test("a connection that breaks in the middle", async (t) => {
   assert.deepEqual(readdirSync(folder), []);
 });
 
-test("a file that cannot be written, of a datacenter that says no more", async (t) => {
+test("a backup reports an unwritable file without waiting for a stalled datacenter", async (t) => {
   const { url } = await begin(t, () => undefined);
   const { code, stderr } = await runCli(["--api", url, "backup", "/none/file"]);
   assert.equal(code, 1);

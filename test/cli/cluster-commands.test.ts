@@ -152,7 +152,7 @@ describe("cluster commands", () => {
     assert.ok(Number(other.seen[0]?.headers["epoxy-timeout-ms"]) > 20_000, "it has the time that this takes where Temporal is lost");
   });
 
-  test("doctor says how to go on when the coordinator's datacenter is lost", async (t) => {
+  test("doctor says how to recover when the coordinator's datacenter is lost", async (t) => {
     const gone = await freeUrl();
     const second = (url: string) => ({
       status: 200,
@@ -252,7 +252,7 @@ describe("cluster commands", () => {
     assert.match(ran.stdout, /^BAD\tversions\t0\.1\.0 \(1\), 0\.2\.0 \(2\)$/m);
   });
 
-  test("doctor says of a Redis what a server of it would", async (t) => {
+  test("doctor reports an unsafe, full or unreachable Redis", async (t) => {
     const redis = await startRedis({ args: ["--appendfsync", "everysec", "--maxmemory", "1"] });
     t.after(() => redis.stop());
     const doctor = async (url: string) => (await runCli(["doctor", "--redis", url, "--api", await freeUrl()])).stdout;
@@ -269,7 +269,7 @@ describe("cluster commands", () => {
     assert.match(await doctor("redis://127.0.0.1:1"), /^BAD\tRedis\t.*ECONNREFUSED/m);
   });
 
-  test("another server at a datacenter's address is not ready, and a ready one reaches a quorum", async (t) => {
+  test("status reports a server of another cluster as not ready, and takes the quorum from a ready one", async (t) => {
     let url = "";
     const other = await startStub(() => ({ ...ready(2), headers: { "epoxy-cluster": "d" } }));
     const stub = await startStub(({ url: path }) =>
@@ -321,7 +321,7 @@ describe("cluster commands", () => {
     }
   });
 
-  test("instance shows it as every replica has it", async (t) => {
+  test("instance --recover starts a recovery, and prints the replicas' records and the decision", async (t) => {
     let url = "";
     const body = {
       status: "committed",

@@ -42,9 +42,24 @@ const cases: Case[] = [
     code: 0,
     sent: { url: "/v1/proposals" },
   },
-  { name: "put only if the key exists", args: ["put", "k", "v", "--if-exists"], reply: error(412, "preconditionFailed"), code: 3 },
-  { name: "del only if the key exists", args: ["del", "k", "--if-exists"], reply: error(412, "preconditionFailed"), code: 3 },
-  { name: "put whose condition is not met", args: ["put", "k", "v", "--if-absent"], reply: error(412, "preconditionFailed"), code: 3 },
+  {
+    name: "put --if-exists exits with 3 if the key is absent",
+    args: ["put", "k", "v", "--if-exists"],
+    reply: error(412, "preconditionFailed"),
+    code: 3,
+  },
+  {
+    name: "del --if-exists exits with 3 if the key is absent",
+    args: ["del", "k", "--if-exists"],
+    reply: error(412, "preconditionFailed"),
+    code: 3,
+  },
+  {
+    name: "put whose condition is not met exits with 3",
+    args: ["put", "k", "v", "--if-absent"],
+    reply: error(412, "preconditionFailed"),
+    code: 3,
+  },
   {
     name: "put --json prints the API's response",
     args: ["put", "k", "v", "--json"],
@@ -68,7 +83,7 @@ const cases: Case[] = [
     sent: { url: "/v1/kv/k?read=local" },
   },
   {
-    name: "get of what has no such path, as a peer port, says nothing of the key",
+    name: "get reports a 404 for an unknown path as a wrong address, not as an absent key",
     args: ["get", "k"],
     reply: { status: 404, body: { error: { code: "notFound", message: "there is nothing at this path; see /docs" } } },
     code: 1,
@@ -77,7 +92,7 @@ const cases: Case[] = [
       /^epoxy: http:\/\/127\.0\.0\.1:\d+: there is nothing at this path; see \/docs\nIs this the address for clients of a datacenter\?/,
   },
   {
-    name: "get of an absent key",
+    name: "get of an absent key exits with 3",
     args: ["get", "k"],
     reply: error(404, "notFound", { version: 0 }),
     code: 3,
@@ -85,14 +100,14 @@ const cases: Case[] = [
     stderr: /absent/,
   },
   {
-    name: "get prints bytes that are no text as they are",
+    name: "get --json prints a binary value as base64",
     args: ["get", "k", "--json"],
     reply: { status: 200, body: { key: "k", value: { base64: "/w==" }, version: 1 } },
     code: 0,
     stdout: /"base64":"\/w=="/,
   },
   {
-    name: "a key that is no text",
+    name: "get --base64 sends a binary key",
     args: ["get", "--base64", "/wA="],
     reply: { status: 200, body: { entries: [{ key: { base64: "/wA=" }, value: null, version: 0 }] } },
     code: 3,
@@ -100,7 +115,7 @@ const cases: Case[] = [
     sent: { url: "/v1/reads", body: '{"keys":[{"base64":"/wA="}]}' },
   },
   {
-    name: "a key that only looks like one",
+    name: "get takes a key that begins with base64: literally, and suggests --base64",
     args: ["get", "base64:/wA="],
     reply: { status: 200, body: { entries: [{ key: "base64:/wA=", value: null, version: 0 }] } },
     code: 3,
@@ -108,14 +123,14 @@ const cases: Case[] = [
     sent: { url: "/v1/reads", body: '{"keys":["base64:/wA="]}' },
   },
   {
-    name: "cas that matches",
+    name: "cas that matches exits with 0",
     args: ["cas", "k", "--expect", "a", "--absent", "--value", "b"],
     reply: proposal({ ok: true, version: 2 }),
     code: 0,
     sent: { body: '{"commands":[{"kind":"checkAndSet","key":"k","expectOneOf":["a",null],"newValue":"b"}]}' },
   },
   {
-    name: "cas that does not match",
+    name: "cas that does not match exits with 3 and prints the current value",
     args: ["cas", "k", "--version", "4", "--value", "b"],
     reply: proposal({ ok: false, error: "expectedValueDoesNotMatch", current: "x", version: 5 }),
     code: 3,
@@ -137,22 +152,27 @@ const cases: Case[] = [
     sent: { body: '{"commands":[{"kind":"add","key":"k","delta":"-5","min":"-7","max":"9"}]}' },
   },
   {
-    name: "add past a limit",
+    name: "add past a limit exits with 3 and prints the current value",
     args: ["add", "k", "1", "--max", "5"],
     reply: proposal({ ok: false, error: "expectedValueDoesNotMatch", current: "5", version: 5 }),
     code: 3,
     stderr: /"5", version 5/,
   },
-  { name: "add to what is no counter", args: ["add", "k", "5"], reply: proposal({ ok: false, error: "notACounter" }), code: 1 },
   {
-    name: "txn from standard input",
+    name: "add to a value that is not a counter exits with 1",
+    args: ["add", "k", "5"],
+    reply: proposal({ ok: false, error: "notACounter" }),
+    code: 1,
+  },
+  {
+    name: "txn - reads standard input",
     args: ["txn", "-"],
     input: '{"checks":[],"commands":[{"kind":"delete","key":"k"}]}',
     reply: proposal({ ok: true, results: [{ ok: true, version: 2 }] }),
     code: 0,
   },
   {
-    name: "txn as the API has it",
+    name: "txn accepts a command in the API's form",
     args: ["txn", "-"],
     input: '{"kind":"txn","commands":[]}',
     reply: proposal({ ok: true, results: [] }),
@@ -176,7 +196,7 @@ const cases: Case[] = [
     sent: { body: '{"replicas":[],"expectedGeneration":3}' },
   },
   {
-    name: "txn whose check fails",
+    name: "txn whose check fails exits with 3 and names the check",
     args: ["txn", "-"],
     input: '{"checks":[{"key":"a","expectOneOf":["1"]},{"key":"b c","expectOneOf":["1"]}],"commands":[]}',
     reply: proposal({ ok: false, error: "checkFailed", failed: 1, current: null, version: 0 }),
@@ -192,14 +212,14 @@ const cases: Case[] = [
     sent: { url: "/v1/kv?prefix=a%20b&limit=1000" },
   },
   {
-    name: "no quorum",
+    name: "a write without a quorum exits with 4 and says that nothing was written",
     args: ["put", "k", "v", "--timeout", "1"],
     reply: error(503, "noQuorum"),
     code: 4,
     stderr: /it is noQuorum\nNothing was written/,
   },
   {
-    name: "no quorum for a read, which never writes",
+    name: "a read without a quorum exits with 4 and suggests epoxy status",
     args: ["--timeout", "1", "get", "k"],
     reply: error(503, "noQuorum"),
     code: 4,
@@ -213,23 +233,23 @@ const cases: Case[] = [
     stderr: /epoxy --api URL members takeover/,
   },
   {
-    name: "an outcome that is not known",
+    name: "an unknown outcome exits with 5 and names the instance",
     args: ["put", "k", "v"],
     reply: error(504, "outcomeUnknown", { instance: "1.9" }),
     code: 5,
     stderr: /epoxy instance 1\.9/,
   },
-  { name: "a connection that breaks in the middle of a write", args: ["put", "k", "v"], reply: "reset", code: 5 },
-  { name: "a connection that breaks in the middle of a read", args: ["get", "k"], reply: "reset", code: 4 },
+  { name: "a connection reset during a write exits with 5", args: ["put", "k", "v"], reply: "reset", code: 5 },
+  { name: "a connection reset during a read exits with 4", args: ["get", "k"], reply: "reset", code: 4 },
   {
-    name: "a bad request, in JSON too",
+    name: "a bad request exits with 1, and --json prints the error",
     args: ["get", "k", "--json"],
     reply: error(400, "badRequest"),
     code: 1,
     stdout: /^\{"error":\{"code":"badRequest"/,
   },
   {
-    name: "options may stand before the command",
+    name: "options may precede the command",
     args: ["--json", "get", "k"],
     reply: error(404, "notFound", { version: 0 }),
     code: 3,
@@ -262,7 +282,7 @@ describe("commands", () => {
   }
 });
 
-test("txn with a misspelt list of checks sends nothing: it would write whatever they say", async (t) => {
+test("txn rejects a misspelt checks field, which would make the write unconditional", async (t) => {
   const stub = await startStub(() => proposal({ ok: true, results: [] }));
   t.after(() => stub.close());
   const input = '{"check":[{"key":"cond","expectOneOf":["something else"]}],"commands":[{"kind":"set","key":"k","value":"v"}]}';
@@ -283,25 +303,25 @@ describe("usage", () => {
     ["an unknown read mode", ["get", "k", "--read", "stale"]],
     ["a cas that expects nothing", ["cas", "k", "--value", "v"]],
     ["a cas that writes nothing", ["cas", "k", "--absent"]],
-    ["a number that is none", ["add", "k", "many"]],
-    ["a key in base64 that is none", ["del", "--base64", "/wA"], /"\/wA" is not base64/],
-    ["a version that is none", ["del", "k", "--if-version", "x"], /must be a whole number of at least 0, not "x"/],
+    ["an invalid number", ["add", "k", "many"]],
+    ["a key that is not valid base64", ["del", "--base64", "/wA"], /"\/wA" is not base64/],
+    ["an invalid version", ["del", "k", "--if-version", "x"], /must be a whole number of at least 0, not "x"/],
     [
       "a token file that is not there",
       ["get", "k", "--token-file", "/none"],
       /^epoxy: the token file \/none cannot be read: no such file or directory$/m,
     ],
-    ["an address that is none", ["--api", "ftp://x", "get", "k"]],
-    ["an instance that is none", ["instance", "seven"]],
+    ["an address that is not HTTP", ["--api", "ftp://x", "get", "k"]],
+    ["an invalid instance name", ["instance", "seven"]],
     ["an instance in slot 0", ["instance", "1.0"]],
     ["a transaction that is not JSON", ["txn", "-"]],
     ["more datacenters than the protocol has", ["dev", "--datacenters", "10"]],
-    ["as many regions as not datacenters", ["dev", "--wan", "CA,VA"]],
-    ["a region that is none", ["dev", "--wan", "CA,VA,XX"]],
+    ["a list of fewer regions than datacenters", ["dev", "--wan", "CA,VA"]],
+    ["an unknown region", ["dev", "--wan", "CA,VA,XX"]],
     ["a base port that leaves too few ports above it", ["dev", "--port", "65500"]],
   ];
   for (const [name, args, says = /./] of wrong) {
-    test(`${name} is exit code 2`, async () => {
+    test(`${name} exits with 2`, async () => {
       const ran = await runCli(args);
       assert.equal(ran.code, 2, ran.stderr);
       assert.match(ran.stderr, says);
@@ -309,7 +329,7 @@ describe("usage", () => {
     });
   }
 
-  test("help is no error and has examples", async () => {
+  test("help exits with 0 and has examples", async () => {
     const ran = await runCli(["cas", "--help"]);
     assert.equal(ran.code, 0);
     assert.match(ran.stdout, /Examples:[\s\S]*epoxy cas/);

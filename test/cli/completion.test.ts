@@ -17,7 +17,7 @@ describe("completion", () => {
   ];
   /** A stub for the command, which the scripts run to list the datacenters. */
   const members = "epoxy() { [ \"$1 $2\" = 'members list' ] && printf '1\\tparis\\tactive\\n2\\ttokyo\\tactive\\n'; }";
-  test("bash", async () => {
+  test("bash completes partial command lines", async () => {
     const script = await scriptFor("bash");
     for (const { words, offers, not } of cases) {
       const snippet = `COMP_WORDS=(${words.map((word) => `'${word}'`).join(" ")}); COMP_CWORD=${words.length - 1}; _epoxy; echo "\${COMPREPLY[@]}"`;
@@ -30,7 +30,7 @@ describe("completion", () => {
   });
 
   const zsh = spawnSync("zsh", ["--version"]).status === 0;
-  test("zsh", { skip: zsh ? false : "there is no zsh here" }, async () => {
+  test("zsh completes partial command lines", { skip: zsh ? false : "there is no zsh here" }, async () => {
     const script = await scriptFor("zsh");
     // Outside of a line editor the builtins of completion are not there: this one says what it would offer.
     const stubs = `compdef() { :; }; _files() { :; }; _describe() { local list="$@[-1]"; print -rl -- "\${(@P)list}"; }`;
@@ -45,7 +45,7 @@ describe("completion", () => {
     }
   });
 
-  test("zsh has texts with its commands; fish has a line for each command and option", async () => {
+  test("the zsh and fish scripts have descriptions of the commands", async () => {
     assert.match(await scriptFor("zsh"), /^#compdef epoxy\n[\s\S]*'takeover:.+'/);
     assert.match(await scriptFor("fish"), /^complete -c epoxy -f -n '__fish_seen_subcommand_from members' -a takeover -d '.+'$/m);
   });

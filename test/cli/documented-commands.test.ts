@@ -31,7 +31,7 @@ describe("the documents", () => {
     });
   }
 
-  test("flags that stand alone", () => {
+  test("mention only flags that exist", () => {
     const known = new Set(everyCommand(buildProgram()).flatMap(({ options }) => options.map(({ long }) => long as string)));
     const unknown = manual.flatMap((page) =>
       spansOf(page)
@@ -41,7 +41,7 @@ describe("the documents", () => {
     assert.deepEqual(unknown, []);
   });
 
-  test("the syntax of blocks", () => {
+  test("have syntactically valid shell and JSON blocks", () => {
     for (const { page, line, language, text } of pages.flatMap(blocksOf)) {
       if (language === "json") JSON.parse(text);
       if (language !== "sh") continue;
@@ -51,7 +51,7 @@ describe("the documents", () => {
   });
 });
 
-test("the examples of help texts, and none is missing", () => {
+test("every command's help has a valid example", () => {
   for (const command of everyCommand(buildProgram()).filter((each) => each.name() !== "demo")) {
     let help = "";
     command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
@@ -66,7 +66,7 @@ test("the examples of help texts, and none is missing", () => {
   }
 });
 
-test("the commands that unit files and the compose file start", () => {
+test("the unit files and the compose file run valid commands", () => {
   const units = ["epoxy", "epoxy-server", "epoxy-worker"].map((name) => textOf(`deploy/systemd/${name}.service`));
   const started = units.map((unit) => /^ExecStart=(.*)$/m.exec(unit)?.[1] ?? "");
   const composed = [...textOf("deploy/compose.yaml").matchAll(/command: \["node", "cli\/epoxy\.mjs", "(.*)"\]/g)];

@@ -36,7 +36,7 @@ const states: readonly (readonly [string, Partial<ReplicaReport>, readonly strin
   ["a joining datacenter whose store is down", joining, ["Redis cannot be reached"], [0, 1, 1]],
 ];
 for (const [name, report, problems, codes] of states) {
-  test(`the exit codes of --live, --allow-joining and the default for ${name}`, async (t) => {
+  test(`--live, --allow-joining and the default exit with the expected codes for ${name}`, async (t) => {
     const { url } = await serve(t, report, { readyProblems: () => problems });
     const ran = await Promise.all([["--live"], ["--allow-joining"], []].map((flags) => runCli(["health", "--api", url, ...flags])));
     assert.deepEqual(
@@ -99,7 +99,7 @@ test("the local server is found from the settings, also with mutual TLS, and onl
   assert.deepEqual([missing.code, /^epoxy: config file .*missing\.json/.test(missing.stderr)], [1, true]);
 });
 
-test("the address of the local server", () => {
+test("the local server's URL is derived from its listen address", () => {
   const urls = [undefined, "[::]:9", "*:9", "10.0.0.1:9"].map((listen) => localApiUrl({}, { EPOXY_API_LISTEN: listen }));
   assert.deepEqual(urls, ["http://127.0.0.1:7110", "http://[::1]:9", "http://127.0.0.1:9", "http://10.0.0.1:9"]);
   assert.throws(() => localApiUrl({ apiListen: "9" }, {}), /api-listen must be HOST:PORT/);

@@ -69,7 +69,7 @@ test("import takes the largest value, also if JSON escapes each of its character
 const saved: readonly (readonly [string, string | Uint8Array])[] = [
   ["a byte-order mark, and CRLF", `\ufeff${lines.replaceAll("\n", "\r\n")}`],
   ["UTF-16, as a redirection in PowerShell writes it", Buffer.from(`\ufeff${lines}`, "utf16le")],
-  ["no end of the last line, and blank ones", `\n${lines.replaceAll("\n", "\n \n").trimEnd()}`],
+  ["blank lines and a missing final newline", `\n${lines.replaceAll("\n", "\n \n").trimEnd()}`],
 ];
 for (const [name, bytes] of saved)
   test(`import takes ${name}`, async () => {
@@ -124,7 +124,7 @@ test("the last line of a key counts also if the request with its previous line i
   );
 });
 
-test("an import that failed says how far it came, and whether running it again can succeed", async () => {
+test("a failed import reports its progress, and whether a retry can succeed", async () => {
   for (const [status, code, advice] of [
     [403, "forbidden", "The next request was refused: remove the cause"],
     [413, "tooLarge", "The next request was refused: remove the cause"],
@@ -154,7 +154,7 @@ test("etcdctl's plain output is refused with the command that exports JSON", asy
   }
 });
 
-test("--if-absent leaves what exists", async () => {
+test("--if-absent does not overwrite existing keys", async () => {
   const { stdout, stderr, sent } = await importing(many, (seen, number) => done(seen, number > 1), "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
   assert.deepEqual([Number(written) + Number(kept), leased], [4_000, 0]);

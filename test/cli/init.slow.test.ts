@@ -127,7 +127,7 @@ test("if the first replica loses its disk before the cluster has served, init sa
   assert.match((await run(1, "init", ...all)).stderr, /dc-1 has lost its data before the cluster served any client: empty the stores/);
 });
 
-test("it names everything that is in the way, and changes nothing", async (t) => {
+test("init reports every unmet precondition, and changes nothing", async (t) => {
   const { run, serve, loseDisk, closePeerPort, clusterIds } = await waitingDatacenters(t, 3, withoutWait);
   const refuses = async (args: string[], code: number, message: RegExp) => {
     const result = await run(2, "init", ...args);

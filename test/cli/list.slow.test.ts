@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { launcher } from "../../cli/package-root.ts";
 import { startStub } from "./api-stub.ts";
 
-test("a list is not read faster than it is taken", async (t) => {
+test("list stops fetching pages while its output is not consumed", async (t) => {
   const large = { key: "k", value: "v".repeat(1_000_000), version: 1 };
   const count = 200;
   const stub = await startStub(({ url }) => {

@@ -13,7 +13,7 @@ const pages = ({ url }: Seen) => {
   return url.endsWith("cursor=ab") ? page(null, "b") : page("aa", "a");
 };
 
-test("list goes on where a page ends, however few it has", async (t) => {
+test("list follows the cursor, even after a short page", async (t) => {
   const stub = await startStub(pages);
   t.after(() => stub.close());
   const list = (...more: string[]) => runCli(["list", ...more], { env: { EPOXY_API: stub.url } });
@@ -38,13 +38,13 @@ test("an older server sends the values, and only the keys are shown", async (t) 
   assert.equal(stub.seen.length, 4, "its support for leaving them out is probed once");
 });
 
-test("a list of nothing is a document too", async (t) => {
+test("list --json prints an empty page if no key matches", async (t) => {
   const stub = await startStub(() => page(null));
   t.after(() => stub.close());
   assert.equal((await runCli(["list", "--json", "--api", stub.url])).stdout, '{"entries":[],"cursor":null}\n');
 });
 
-test("a key that list shows can be used", async (t) => {
+test("a binary or multiline key that list prints can be passed to other commands", async (t) => {
   const odd = [{ base64: "/wA=" }, "two\nlines", "text"];
   const written = { version: 3, instance: "1.7", results: [{ ok: true, version: 3 }] };
   const stub = await startStub(({ method, url }) => {
@@ -83,7 +83,7 @@ test("del says that a key was absent", async (t) => {
   assert.equal((await runCli(["del", "k", "--api", stub.url])).stderr, "", "it was made and deleted meanwhile");
 });
 
-test("one level, its folders and a count each come from the API", async (t) => {
+test("list supports --delimiter and --count-only through the API", async (t) => {
   const entries = [entry("a/1"), entry("a/c"), entry("a/\uffee")];
   // The last folder is before the last key in UTF-16, and after it in bytes.
   const folders = ["a/\n/", "a/b/", "a/😀/"];
@@ -120,7 +120,7 @@ test("list --count-only stops at --limit", async (t) => {
   assert.deepEqual(await Promise.all([count("2"), count("9")]), ["2\n", "4\n"]);
 });
 
-test("del --prefix says how many keys it has deleted, also when it breaks off", async (t) => {
+test("del --prefix says how many keys it has deleted, even if it fails midway", async (t) => {
   const stub = await startStub(({ url }) =>
     url.includes("cursor")
       ? { status: 400, body: { error: { code: "badRequest", message: "no" } } }

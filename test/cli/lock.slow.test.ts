@@ -129,7 +129,7 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       assert.match(output(), /lost the lock "late"/);
     }),
 
-    t.test("takes its command with it when it is killed without a terminal", async () => {
+    t.test("kills its command when it is itself killed without a terminal", async () => {
       const { child, prints } = lock(["kill", "sh", "-c", "sh worker.sh kill; echo never"]);
       const worker = await prints(/worker (\d+) /);
       child.kill("SIGKILL");

@@ -33,21 +33,23 @@ after(async () => {
 
 const backup = (file: string, ...more: string[]) => runCli(["backup", file, "--api", stub.url, ...more]);
 
-test("- is standard output, and the words go to standard error", async () => {
+test("backup - writes the data to standard output and the summary to standard error", async () => {
   const [plain, json] = await Promise.all([backup("-"), backup("-", "--json")]);
   assert.deepEqual([plain.code, plain.stdout], [0, whole], plain.stderr);
   assert.match(plain.stderr, /^standard output: 1 keys, deleted ones included, of cluster test .* could not be read back/);
   assert.deepEqual([json.stdout, JSON.parse(json.stderr).keys], [whole, 1]);
 });
 
-test("a link to standard output stays one", { skip: process.platform === "linux" ? false : "there is no /proc here" }, async () => {
+test("backup writes through a symlink to standard output without replacing it", {
+  skip: process.platform === "linux" ? false : "there is no /proc here",
+}, async () => {
   // Like /dev/stdout. The test never uses that itself, because a bug here would replace it.
   symlinkSync("/proc/self/fd/1", at("out"));
   assert.equal((await spawnCli(["backup", at("out"), "--api", stub.url])).stdout, whole);
   assert.ok(lstatSync(at("out")).isSymbolicLink());
 });
 
-test("a link to a file is followed; the file stays as private as it was, and a new one is its owner's alone", async () => {
+test("backup follows a symlink, keeps an existing file's mode, and creates a new file with mode 0600", async () => {
   writeFileSync(at("monday"), "older");
   chmodSync(at("monday"), 0o640);
   symlinkSync("monday", at("latest"));
@@ -60,14 +62,14 @@ test("a link to a file is followed; the file stays as private as it was, and a n
   assert.deepEqual(modes, [0o640, 0o600]);
 });
 
-test("a named pipe gets the bytes and is still there", async () => {
+test("backup writes to a named pipe without replacing it", async () => {
   execFileSync("mkfifo", [at("pipe")]);
   const [{ code, stdout }, arrived] = await Promise.all([backup(at("pipe")), readFile(at("pipe"), "utf8")]);
   assert.deepEqual([code, stdout, arrived], [0, "", whole]);
   assert.ok(lstatSync(at("pipe")).isFIFO());
 });
 
-test("a response that is no backup writes nothing, and the next datacenter is tried", async (t) => {
+test("backup discards an invalid response, and tries the next datacenter", async (t) => {
   const login = await startStub(() => ({ status: 200, body: "<!doctype html>\n" }));
   t.after(() => login.close());
   const found = await runCli(["backup", "-", "--api", login.url, "--api", stub.url]);
@@ -77,7 +79,7 @@ test("a response that is no backup writes nothing, and the next datacenter is tr
   assert.ok(stderr.includes(`what ${login.url} sent is corrupt`), stderr);
 });
 
-test("a truncated stream in a pipe is no backup, and nothing follows it", async (t) => {
+test("backup to a pipe fails on a truncated stream, without failover", async (t) => {
   const cut = await startStub(() => ({ status: 200, body: whole.slice(0, whole.indexOf('{"end"')) }));
   t.after(() => cut.close());
   const { code, stdout, stderr } = await runCli(["backup", "-", "--api", cut.url, "--api", stub.url]);
@@ -86,7 +88,7 @@ test("a truncated stream in a pipe is no backup, and nothing follows it", async 
   assert.match(stderr, /not a complete backup: delete it/);
 });
 
-test("a folder and a full device are refused in words", async () => {
+test("backup explains that its target is a directory or a full device", async () => {
   const [isFolder, isFull] = await Promise.all([backup(folder), process.platform === "linux" ? backup("/dev/full") : null]);
   assert.match(isFolder.stderr, /is a folder/);
   if (isFull !== null) assert.match(isFull.stderr, /^epoxy: \/dev\/full cannot be written: no space left on device$/m);

@@ -18,7 +18,7 @@ const cases: { name: string; args: string[]; reply: Reply; code: number; stdout:
     stderr: /^$/,
   },
   {
-    name: "get --json of an absent key that no URL can carry",
+    name: "get --json of an absent key that no URL can carry prints the same error",
     args: ["get", "..", "--json"],
     reply: { status: 200, body: { entries: [{ key: "..", value: null, version: 7 }] } },
     code: 3,
@@ -26,7 +26,7 @@ const cases: { name: string; args: string[]; reply: Reply; code: number; stdout:
     stderr: /^$/,
   },
   {
-    name: "backup of a datacenter that cannot give one",
+    name: "backup of a datacenter that is not ready exits with 4",
     args: ["backup", "/none/file", "--json"],
     reply: error(503, "notReady"),
     code: 4,
@@ -34,7 +34,7 @@ const cases: { name: string; args: string[]; reply: Reply; code: number; stdout:
     stderr: /responded with 503: it is notReady/,
   },
   {
-    name: "backup without a token",
+    name: "backup without a token exits with 1 and asks for one",
     args: ["backup", "/none/file"],
     reply: error(401, "unauthenticated"),
     code: 1,

@@ -25,7 +25,7 @@ async function recordingCluster(t) {
 
 const member = (n: number) => `{"name":"dc-${n}","peerUrl":"http://site-${n}.test","apiUrl":"http://api-${n}.test","voter":true}`;
 
-test("it removes the lost replica before it adds the new one, so that no quorum needs both", async (t) => {
+test("rejoin removes the lost replica before it adds the new one, so that no quorum needs both", async (t) => {
   const { run, loseDisk, requests, coordinator } = await recordingCluster(t);
   await loseDisk(3);
   const { stdout, stderr } = await run(2, "members", "rejoin", "dc-3", "--json");
@@ -35,7 +35,7 @@ test("it removes the lost replica before it adds the new one, so that no quorum 
   assert.deepEqual(requests, ['removeReplica {"id":3}', `addReplica ${member(3)}`, `addReplica ${member(3)}`]);
 });
 
-test("it takes over the coordinator from the lost datacenter first", async (t) => {
+test("rejoin takes over the coordinator from the lost datacenter first", async (t) => {
   const { run, loseDisk, requests } = await recordingCluster(t);
   await loseDisk(1);
   assert.match((await run(2, "members", "rejoin", "dc-1")).stderr, /dc-1 had the coordinator, so another datacenter has taken over/);
@@ -63,7 +63,7 @@ test("--wait retries while the datacenter is starting, but not after another err
   assert.deepEqual(requests, ['removeReplica {"id":3}']);
 });
 
-test("it changes nothing unless the datacenter runs with an empty store and a worker", async (t) => {
+test("rejoin changes nothing unless the datacenter runs with an empty store and a worker", async (t) => {
   const { run, serve, loseDisk, closePeerPort, requests } = await recordingCluster(t);
   const rejoin = async (name: string, at = 2) => {
     const { code, stdout, stderr } = await run(at, "members", "rejoin", name);

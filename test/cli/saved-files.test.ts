@@ -31,7 +31,7 @@ test("members set takes a file with a byte-order mark, and a token file in UTF-1
   assert.match(stderr, /^epoxy: nothing reads the variable EPOXY_ENDPOINT$/m);
 });
 
-test("txn sends nothing of a file in a Windows code page", async () => {
+test("txn rejects a file in a Windows code page, and sends nothing", async () => {
   const text = '{"commands":[{"kind":"set","key":"k","value":"café"}]}';
   const { code, stderr, sent } = await run(["txn", "t.json"], { "t.json": Buffer.from(text, "latin1") });
   assert.deepEqual([code, sent], [2, []]);

@@ -66,7 +66,7 @@ function start(t: TestContext, ...flags: string[]) {
   };
 }
 
-test("a service from a late store to its shutdown", async (t) => {
+test("epoxy start supervises the server and the worker from startup to shutdown", async (t) => {
   const { startStore, config, server, worker } = await setUp(t);
   const service = start(t, "--config", config, "--shutdown-delay-ms", "3600000");
   const health = async (...flags: string[]) => (await runCli(["health", "--config", config, "--timeout", "60", ...flags])).code;
@@ -101,7 +101,7 @@ test("a service from a late store to its shutdown", async (t) => {
     assert.deepEqual(service.pidsOf("server"), servers);
   });
 
-  await t.test("SIGTERM starts the delay, and a second SIGTERM stops them", async () => {
+  await t.test("SIGTERM starts the shutdown delay, and a second SIGTERM stops both children", async () => {
     service.signal("SIGTERM");
     await eventually("it drains", hangTimeoutMs, () => service.log().some(({ msg }) => msg.includes("shutdown delay")));
     // As a service manager does that signals every process. That must not count as a second signal.

@@ -11,7 +11,7 @@ import { freeUrl, runCli, spawnCli, startStub } from "./api-stub.ts";
 /** Of util-linux: runs a command in a terminal of its own. */
 const terminal = "script";
 
-test("a real terminal gets the table, and a line end behind a value; a pipe the plain lines", {
+test("prints tables and escaped values on a terminal, and plain lines and raw values in a pipe", {
   skip: hasScript() ? false : "there is no `script` to make a terminal",
 }, async (t) => {
   const entry = { key: "k", value: "\x1b[31mv", version: 2 };
@@ -47,14 +47,14 @@ test("a benchmark uses the servers that --api names, in any position, with the t
   }
 });
 
-test("a benchmark of an unreachable cluster", async () => {
+test("a benchmark of an unreachable cluster exits with 4", async () => {
   const { code, stderr } = await spawnCli([...shortBench, "--api", await freeUrl()]);
   assert.equal(code, 4, stderr);
   assert.match(stderr, /cannot reach http/);
   assert.equal((await spawnCli([...shortBench, "--api", "https://127.0.0.1"])).code, 2);
 });
 
-test("a benchmark whose cluster options are impossible", async () => {
+test("a benchmark with an unknown region exits with 2", async () => {
   const { code, stderr } = await spawnCli(["bench", "wan", "--regions", "CA,XX"]);
   assert.equal(code, 2, stderr);
   assert.match(stderr, /there is no region XX; there are CA, VA/);

@@ -36,7 +36,7 @@ describe("help", () => {
       assert.match(text, new RegExp(`Examples?:\\n[\\s\\S]*\\bepoxy\\b[^\\n]*${called.slice("epoxy".length)}`), text);
     });
   }
-  test("every command of the contract is there", () => {
+  test("lists all the core commands", () => {
     const names = shown.map(({ words }) => words.slice(1).join(" "));
     const wanted = "put,get,del,cas,add,txn,list,watch,members list,members add,members remove,members replace,members set,members cancel";
     const more = "members takeover,status,instance,doctor,config check,backup,restore,completion,dev,server,worker,plan";
@@ -71,7 +71,7 @@ test("a table has headers and columns on a terminal, and one tab-separated line 
   assert.equal(table(["id", "name", "status"], cases, false), "1\tparis\tactive\n12\tx y\tjoining");
 });
 
-test("on a terminal a value is one short line and gives no orders to it; a pipe gets it whole", () => {
+test("truncates a long value only on a terminal, and escapes its control characters", () => {
   assert.equal(showShort("a\x1b[2J\nb", true), "a\\x1b[2J\\x0ab");
   assert.equal(showShort("v".repeat(5_000), true), `${"v".repeat(120)}… (5000 characters)`);
   assert.equal(showShort({ base64: "/w==" }, true), "base64:/w==");
@@ -87,13 +87,13 @@ test("control characters in untrusted text are escaped: in a table, in JSON and 
   assert.deepEqual(JSON.parse(inJson({ "\x9b": "\x1b\x7f" })), { "\x9b": "\x1b\x7f" });
 });
 
-test("a server's error gives a terminal no orders", async (t) => {
+test("escapes control characters in a server's error", async (t) => {
   const stub = await startStub(() => ({ status: 400, body: { error: { code: "badRequest", message: "no\x1b[31mred\x9b" } } }));
   t.after(() => stub.close());
   assert.equal((await runCli(["--api", stub.url, "get", "k"])).stderr, "epoxy: no\\x1b[31mred\\x9b\n");
 });
 
-test("progress is one line, rewritten, on a terminal, and a line for each news in a pipe", () => {
+test("progress rewrites one line on a terminal, and prints a line for each update in a pipe", () => {
   const said = (isTTY: boolean): string => {
     let text = "";
     const line = createWaitLine({ write: (more) => (text += more), isTTY, columns: 20 }, () => 0);
@@ -106,7 +106,7 @@ test("progress is one line, rewritten, on a terminal, and a line for each news i
   assert.equal(said(false), "learning\nactivating a long while\n");
 });
 
-test("who has nothing to say yet leaves the line to others", (t) => {
+test("progress prints nothing before its first update", (t) => {
   t.mock.timers.enable({ apis: ["setInterval"] });
   let text = "";
   const line = createWaitLine({ write: (more) => (text += more), isTTY: true, columns: 0 });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { type Goal, waitFor } from "../../cli/wait-for-change.ts";
 
-describe("a change that is waited for", { concurrency: true }, () => {
+describe("waiting for a membership change", { concurrency: true }, () => {
   const follow = async (goal: Goal, status: string | null, words: readonly (readonly [string, string])[]) => {
     let looks = 0;
     const client = {

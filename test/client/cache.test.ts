@@ -14,7 +14,7 @@ async function connect(t: TestContext) {
 }
 const valuesOf = (cache: Cache) => Object.fromEntries([...cache.entries()].map(({ key, value }) => [key, value]));
 
-test("has every write that was acknowledged before it was created, and then each new one", async (t) => {
+test("a cache has every write that was acknowledged before it was created, and then each new one", async (t) => {
   const { cluster, client } = await connect(t);
   for (let i = 0; i < 3; i++) await cluster.propose(3, set(`a/${i}`, `${i}`));
   await cluster.propose(3, set("b", "other"));
@@ -42,7 +42,7 @@ test("has every write that was acknowledged before it was created, and then each
   cache.end();
 });
 
-test("moves on where its datacenter is lost, and where that has lost the others, and says how old it is meanwhile", async (t) => {
+test("a cache fails over from a stopped or partitioned datacenter, and reports its age meanwhile", async (t) => {
   const { cluster, servers, client } = await connect(t);
   await cluster.propose(1, set("a/gone", "1"));
   await cluster.propose(1, set("a/same", "1"));
@@ -74,7 +74,7 @@ test("moves on where its datacenter is lost, and where that has lost the others,
   await until("it has the next one", () => cache.get("a/new")?.value === "2");
 });
 
-test("a request that is refused, and datacenters that cannot be reached, end it at once or in time", async (t) => {
+test("creating a cache fails if the request is refused or aborted, or no datacenter is reachable", async (t) => {
   const older = { code: "badRequest", message: "not known here", where: "query" };
   const stub = virtualStub(t, () => ({ status: 400, body: { error: older } }));
   const refused = virtualClient(t, { endpoints: [stub.url] });

@@ -11,13 +11,13 @@ const isOnPage = (name: string) => spans.some((span) => span === name || span.st
 /** No test here sends a request: options are checked first. */
 const newClient = (options: object = {}) => exported.createClient({ endpoints: ["http://127.0.0.1:1"], ...options });
 
-test("every method, and no other", async (t) => {
+test("the client's page documents exactly the client's methods", async (t) => {
   const client = newClient();
   t.after(() => client.close());
   assert.deepEqual([...methodsOnPage].sort(), Object.keys(client).sort());
 });
 
-test("every exported function and class", () => {
+test("the client's page documents every exported function and class", () => {
   assert.deepEqual(
     Object.keys(exported).filter((name) => !isOnPage(name)),
     [],
@@ -37,7 +37,7 @@ async function optionsOf(call: (options: object) => unknown): Promise<string[]> 
   return assert.fail("the unknown option was accepted");
 }
 
-test("every option, in the section of its method", async (t) => {
+test("the client's page documents every option in the section of its method", async (t) => {
   const client = newClient();
   t.after(() => client.close());
   const text = textOf(page);

@@ -43,7 +43,7 @@ test("a refused request is retried under the same idempotency key", async (t) =>
   assert.deepEqual(others, [key, key]);
 });
 
-test("a server that sheds every write is spared most of them, and gets all other requests", async (t) => {
+test("throttles writes to an overloaded server, but not other requests", async (t) => {
   const isWrite = ({ method }: Seen) => method === "PUT";
   const { url, seen } = virtualStub(t, (one) => (isWrite(one) ? error(429, "overloaded") : done));
   const client = virtualClient(t, { endpoints: [url], timeoutMs: 2_000, maxAttempts: 4 });
@@ -159,7 +159,7 @@ test("no endpoint is reachable: nothing happened, and the call ends", async () =
   await client.close();
 });
 
-test("a 404 that does not speak of the key is an error, not an absent key", async (t) => {
+test("a 404 that does not refer to the key is an error, not an absent key", async (t) => {
   // Of a proxy, and of another port than the API's.
   for (const respond of [{ status: 404, body: "not here" }, error(404, "notFound")]) {
     const { client } = await connect(t, () => respond);
@@ -167,7 +167,7 @@ test("a 404 that does not speak of the key is an error, not an absent key", asyn
   }
 });
 
-test("a balancer that finds no server behind it is left for another datacenter, whatever its status", async (t) => {
+test("fails over when a load balancer without a backend responds with 404 or 503", async (t) => {
   for (const status of [404, 503]) {
     const empty = await startStub(() => ({ status, body: "page not found" }));
     t.after(() => empty.close());
@@ -176,7 +176,7 @@ test("a balancer that finds no server behind it is left for another datacenter, 
   }
 });
 
-test("a refusal in a proxy's words says nothing of what became of the request", async (t) => {
+test("a proxy's 503 leaves the outcome unknown", async (t) => {
   const bodies = [
     "upstream connect error or disconnect/reset before headers",
     { error: { code: 503, message: "The service is currently unavailable.", status: "UNAVAILABLE" } },
@@ -196,7 +196,7 @@ test("an absent key is null", async (t) => {
   assert.equal(await client.get("k"), null);
 });
 
-test("bytes that are no UTF-8 travel as base64, and a byte order mark is kept", () => {
+test("sends bytes that are not UTF-8 as base64, and keeps a byte order mark", () => {
   for (const bytes of [[0xff, 0], [0xef, 0xbb, 0xbf, 0x61], [], [0xe2, 0x82, 0xac]]) {
     assert.deepEqual([...fromWire(toWire(new Uint8Array(bytes)))], bytes);
   }
@@ -297,7 +297,7 @@ test("a reservation does not trust a removed datacenter, which reports a stale h
   assert.deepEqual(await client.reserve("k", "tokyo"), { owner: "tokyo", isMine: true });
 });
 
-test("a reservation whose outcome one call did not learn is not called nothing by a later one that cannot even read", async (t) => {
+test("a reservation's outcome stays unknown if the read of its retry fails", async (t) => {
   const first = ({ method }: Seen) => (method === "GET" ? error(404, "notFound", { version: 0 }) : error(504, "outcomeUnknown"));
   let isRefusing = false;
   const { client } = await connect(t, (seen) => (isRefusing ? error(503, "noQuorum") : first(seen)));
@@ -318,7 +318,7 @@ test("a reservation that is retried under its key is settled by a write, even if
   );
 });
 
-test("nobody becomes the coordinator in another one's place", async (t) => {
+test("takeover is rejected on a client with several endpoints, and sends nothing", async (t) => {
   const { client, seen } = await connect(t, () => ({ status: 202, body: { generation: 1 } }), { before: [await freeUrl()] });
   await assert.rejects(client.takeover(), TypeError);
   assert.equal(seen.length, 0);
@@ -336,7 +336,7 @@ test("a call that cannot be sent does not mark the nearest datacenter as failed"
   assert.equal(far.seen.length, 0);
 });
 
-test("the read and the write of a reservation share its time", async (t) => {
+test("the read and the write of a reservation share one timeout", async (t) => {
   const given: (number | undefined)[] = [];
   const readKey = async (_key: unknown, { timeoutMs }: { readonly timeoutMs?: number | undefined }) => {
     given.push(timeoutMs);

@@ -79,7 +79,7 @@ test("an invalid first endpoint is not retried on every call", async (t) => {
   await client.get("k");
 });
 
-test("the first; where it fails the nearest healthy one; the first again when it is ready", async (t) => {
+test("prefers the first endpoint, fails over to the nearest healthy one, and fails back", async (t) => {
   const [first, far, near] = [place(t, 0), place(t, 150), place(t, 0)];
   const client = virtualClient(t, { endpoints: [first.url, far.url, near.url] });
   await client.get("k");

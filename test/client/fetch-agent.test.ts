@@ -20,7 +20,7 @@ async function serve(t: TestContext, response: RequestListener): Promise<string>
 }
 const limits = { timeoutMs: 10_000, graceMs: 0 };
 
-test("a request has its method, headers and bytes, and so has its response", async (t) => {
+test("transmits the method, headers and binary body, and returns the response unchanged", async (t) => {
   const url = await serve(t, async (request, response) => {
     const sent: Buffer[] = [];
     for await (const chunk of request) sent.push(chunk as Buffer);

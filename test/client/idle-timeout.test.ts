@@ -28,14 +28,18 @@ async function idleTimeoutOf(t: TestContext, { isThere, heartbeatMs }: Server): 
 const servers: readonly { readonly name: string; readonly server: Server; readonly ms: number }[] = [
   { name: "whose server is unreachable", server: { isThere: false, heartbeatMs: 3_000 }, ms: 5_000 },
   { name: "whose older server is unreachable", server: { isThere: false, heartbeatMs: Number.NaN }, ms: 5_000 },
-  { name: "whose server is there and promised to say something", server: { isThere: true, heartbeatMs: 3_000 }, ms: 5_000 },
-  { name: "whose older server is there, and says something every 15 s", server: { isThere: true, heartbeatMs: Number.NaN }, ms: 20_000 },
+  { name: "whose server is reachable and announced heartbeats", server: { isThere: true, heartbeatMs: 3_000 }, ms: 5_000 },
+  {
+    name: "whose older server is reachable and sends a heartbeat every 15 s",
+    server: { isThere: true, heartbeatMs: Number.NaN },
+    ms: 20_000,
+  },
 ];
 for (const { name, server, ms } of servers) {
   test(`a quiet stream ${name} times out after ${ms / 1_000} s`, async (t) => assert.equal(await idleTimeoutOf(t, server), ms));
 }
 
-test("pieces pass as they come, and the end ends it", async () => {
+test("passes chunks through in order until the stream ends", async () => {
   const pieces = async function* () {
     yield new Uint8Array([1]);
     yield new Uint8Array([2]);

@@ -19,8 +19,8 @@ const ways: readonly { readonly name: string; readonly key: string; readonly opt
   { name: "in the path", key: "user.7" },
   { name: "in the body", key: "user/7" },
   { name: "at an older server", key: "user/7", options: { change: withoutReads } },
-  { name: "that is a folder", key: ".." },
-  { name: "that is a folder, at an older server", key: "..", options: { change: withoutReads } },
+  { name: "that is a dot segment", key: ".." },
+  { name: "that is a dot segment, at an older server", key: "..", options: { change: withoutReads } },
 ];
 
 const thrownBy = async (pending: Promise<unknown>): Promise<RequestError> => {
@@ -53,7 +53,7 @@ for (const { name, key, options } of ways) {
       assert.equal(await client.get(key), null);
     });
 
-    test("has the same errors", async (t) => {
+    test("gets the standard errors for absence, unmet conditions and invalid requests", async (t) => {
       const { client, url } = await connect(t, options);
       const absent = await thrownBy(client.get(key, { mustExist: true }));
       assert.deepEqual(
@@ -82,7 +82,7 @@ for (const { name, key, options } of ways) {
       assert.equal((await client.get(key))?.value, "Ada");
     });
 
-    test("is written under one idempotency key however often it is sent, as the same commands", async (t) => {
+    test("keeps its idempotency key across retries, and yields the same commands as a key in the path", async (t) => {
       const { client, seen, replica } = await connect(t, { ...options, dropsResponse: (nth) => nth % 2 === 0 });
       await client.put(key, "Ada");
       await client.put(key, "Ada", { ifVersion: 2, idempotencyKey: "mine" }).catch(() => undefined);
@@ -102,7 +102,7 @@ for (const { name, key, options } of ways) {
   });
 }
 
-test("the largest value is written, whatever it is made of", async (t) => {
+test("writes a value of the maximum size, even if JSON escapes every character", async (t) => {
   const { client } = await connect(t);
   for (const character of ["\0", '"', "é", "a"]) {
     const value = character.repeat((1024 * 1024) / Buffer.byteLength(character));
@@ -123,7 +123,7 @@ test("a feature that a server lacks is not probed on every call, but again later
   assert.equal(seen[4]?.url, "/v1/reads");
 });
 
-test("a gateway that lets only known methods through is passed as by an older client", async (t) => {
+test("falls back to GET and PUT behind a gateway that blocks POST", async (t) => {
   for (const status of [401, 403, 405]) {
     const known: Reply = { status: 200, body: { key: "user/7", value: "Ada", version: 1, instance: "1.7" } };
     const stub = await startStub(({ method }) => (method === "POST" ? { status, body: "" } : known));
@@ -136,14 +136,14 @@ test("a gateway that lets only known methods through is passed as by an older cl
 });
 
 const proxies: readonly { readonly name: string; readonly change: (url: string) => string }[] = [
-  { name: "has no paths with %2F, as Apache", change: (url) => (/%2f/i.test(url) ? "/v1/nothing-here" : url) },
+  { name: "rejects paths with %2F, as Apache does", change: (url) => (/%2f/i.test(url) ? "/v1/nothing-here" : url) },
   {
-    name: "decodes paths, joins their slashes and resolves their dots, as nginx",
+    name: "decodes and normalizes paths, as nginx does",
     change: (url) => new URL(decodeURIComponent(url).replaceAll(/\/+/g, "/"), "http://x").pathname,
   },
 ];
 for (const { name, change } of proxies) {
-  test(`behind a proxy that ${name}, each key is itself`, async (t) => {
+  test(`keys stay intact behind a proxy that ${name}`, async (t) => {
     const { client, replica } = await connect(t, { change });
     const keys = ["plain", "user/7", "a//b", "a/b", "x/../plain", "100%", "a%2Fb", "ü", "..", "~._-", "a b?c#d"];
     for (const key of keys) await client.put(key, `of ${key}`);
@@ -153,7 +153,7 @@ for (const { name, change } of proxies) {
   });
 }
 
-test("an older server behind such a proxy is not trusted when it responds for another key", async (t) => {
+test("an older server behind a path-rewriting proxy is not trusted when it responds for another key", async (t) => {
   const { client } = await connect(t, { change: (url) => withoutReads(proxies[1]?.change(url) ?? "") });
   await client.put("plain", "another's");
   await assert.rejects(client.get("x/../plain", { timeoutMs: 200 }), { name: "NothingHappened", code: "foreignAnswer" });

@@ -41,7 +41,7 @@ async function suspendable(t: TestContext, suspendedMs: () => number, before: (r
   return virtualClient(t, { endpoints: [urlOf(1)] }, { runtime, agent: { ...plain, dispatch } });
 }
 
-test("a lease renews itself, carries keys, and takes them with it", async (t) => {
+test("a lease renews itself, and its keys are deleted when it is revoked", async (t) => {
   const { clientOf } = await served(t);
   const client = clientOf(1);
   const lease = await client.lease({ ttlMs: 6_000 });
@@ -85,7 +85,7 @@ test("a partitioned holder's lease becomes invalid before its keys are deleted, 
   assert.deepEqual(leaders, ["paris", null, "tokyo", null]);
 });
 
-test("a lock has one holder at a time, and goes on when one fails", async (t) => {
+test("a lock has one holder at a time, and is released when the holder's function throws", async (t) => {
   const { clientOf } = await served(t);
   let inside = 0;
   const tokens: number[] = [];

@@ -11,7 +11,7 @@ import { overrideLimits } from "../support/limits.ts";
 import { bytes, formed, set } from "../support/virtual-cluster.ts";
 import { virtualServer } from "../support/virtual-servers.ts";
 
-test("pages, folders, counts and deletions", async (t) => {
+test("lists, counts and deletes keys by prefix across pages", async (t) => {
   const cluster = await formed(t);
   const { app, url } = await virtualServer(t, { replica: cluster.replica(2), store: cluster.process(2).store });
   const client = virtualClient(t, { endpoints: [url] });
@@ -60,7 +60,7 @@ test("pages, folders, counts and deletions", async (t) => {
   for (const query of ["read=optimistic", "keysOnly=1"]) assert.equal((await app.inject(`/v1/kv?${query}`)).statusCode, 400, query);
 });
 
-test("a deletion that breaks off says how far it is", async (t) => {
+test("a deletePrefix that fails midway reports how many keys it deleted", async (t) => {
   const pages = [
     { status: 200, body: { deleted: 512, cursor: "aa" } },
     { status: 504, body: { error: { code: "outcomeUnknown", message: "late" } } },

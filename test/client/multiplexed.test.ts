@@ -107,7 +107,7 @@ const calls: readonly ((client: Client) => Promise<unknown>)[] = [
   (client) => client.put("unknown", "v"),
 ];
 
-test("every call ends as it does alone, with its value or its error", async (t) => {
+test("a multiplexed call has the same result or error as a separate request", async (t) => {
   const before: Held = async (_, key) => {
     if (key === "refused") throw new EpoxyError("noQuorum", "too few voters");
     if (key === "unknown") throw new EpoxyError("outcomeUnknown", "not known", { instance: 4097 });
@@ -128,7 +128,7 @@ test("every call ends as it does alone, with its value or its error", async (t) 
   assert.deepEqual(ended[0], ended[1]);
 });
 
-test("a hundred calls are a few requests, and a single call is an ordinary request", async (t) => {
+test("multiplexes a hundred calls into a few requests, and sends a single call as an ordinary request", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   await client.put("lone", "v");
@@ -143,7 +143,7 @@ test("a hundred calls are a few requests, and a single call is an ordinary reque
   assert.ok(server.seen.length <= 8, server.seen.join(", "));
 });
 
-test("requests leave in the order of the calls, also those that go alone", async (t) => {
+test("sends requests in call order, including those that are not multiplexed", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   const long = "x".repeat(20_000);
@@ -160,7 +160,7 @@ test("requests leave in the order of the calls, also those that go alone", async
   assert.equal(multiplexedOf(server), 5);
 });
 
-test("a key that takes long holds up neither those that came with it nor those that come later", async (t) => {
+test("a slow key delays neither the calls in its request nor later ones", async (t) => {
   let release = () => {};
   const held = new Promise<void>((resolve) => {
     release = resolve;
@@ -241,7 +241,7 @@ for (const status of [401, 403, 404, 405, 413]) {
   });
 }
 
-test("calls go on where a service's test has stopped the clock", async (t) => {
+test("multiplexes calls while an application's test mocks the timers", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   t.mock.timers.enable({ apis: ["setImmediate"] });
@@ -316,7 +316,7 @@ test("a server that now belongs to another cluster gets nothing", async (t) => {
   assert.equal(server.replica.proposed.length, 0);
 });
 
-test("a value that was large is read alone from then on", async (t) => {
+test("stops multiplexing the reads of a large value", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   await client.put("large", "x".repeat(100_000));
@@ -330,7 +330,7 @@ test("a value that was large is read alone from then on", async (t) => {
   assert.deepEqual(server.seen.sort(), ["GET /v1/kv/large", "GET /v1/kv/none", "POST /v1/joined"]);
 });
 
-test("a value that is small again is read with others", async (t) => {
+test("multiplexes reads again once the value is small", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   await client.put("changes", "x".repeat(100_000));
@@ -358,7 +358,7 @@ test("refused writes leave no copy of their values behind", async (t) => {
   assert.ok(more < 10_000_000, `${more} bytes more are held`);
 });
 
-test("an idempotency key is the same alone and with others", async (t) => {
+test("sends the same idempotency key with and without multiplexing", async (t) => {
   const server = await serve(t);
   const client = await connect(t, server.url);
   const given = [" order 17 ", 17 as unknown as string];
@@ -373,11 +373,11 @@ test("an idempotency key is the same alone and with others", async (t) => {
 
 const open: readonly { readonly name: string; readonly ask: (client: Client) => readonly Promise<unknown>[] }[] = [
   { name: "many calls", ask: (client) => keys(10).map((key) => client.put(key, "v")) },
-  { name: "one beside another", ask: (client) => keys(2).map((key) => client.put(key, "v")) },
+  { name: "two calls", ask: (client) => keys(2).map((key) => client.put(key, "v")) },
   { name: "a large read among small ones", ask: (client) => ["none", "small", "large"].map((key) => client.get(key)) },
 ];
 for (const { name, ask: send } of open) {
-  test(`a client that is closed lets its open calls end: ${name}`, async (t) => {
+  test(`close waits for calls in flight: ${name}`, async (t) => {
     const server = await serve(t);
     server.replica.state.set("large" as never, { value: Buffer.alloc(100_000, "x"), version: 1 });
     const client = await connect(t, server.url);

@@ -44,7 +44,7 @@ test("every response names the cluster, also an error, and a request for another
   assert.deepEqual([joining.statusCode, joining.headers["epoxy-cluster"]], [200, undefined]);
 });
 
-test("a client keeps to its cluster, and a new one takes the restored one", async (t) => {
+test("an existing client refuses a restored cluster, and a new client accepts it", async (t) => {
   const server = await serverOf(t, "old");
   const client = clientOf(t, [server.url]);
   await client.put("k", "1");
@@ -61,7 +61,7 @@ test("a client keeps to its cluster, and a new one takes the restored one", asyn
   await clientOf(t, [server.url]).put("k", "3");
 });
 
-test("while its own cluster is briefly unreachable it waits, and does not fail over to the old one", async (t) => {
+test("a client retries its own cluster during a brief outage, and does not fail over to the old one", async (t) => {
   const [ours, old] = [await serverOf(t, "restored"), await serverOf(t, "old")];
   const client = clientOf(t, [ours.url, old.url]);
   await client.put("k", "1");
@@ -76,7 +76,7 @@ test("while its own cluster is briefly unreachable it waits, and does not fail o
   assert.equal(old.replica.proposed.length, 0);
 });
 
-test("a watch does not go over either", async (t) => {
+test("a watch fails with otherCluster on a restored cluster", async (t) => {
   const server = await serverOf(t, "old");
   const client = clientOf(t, [server.url], 300);
   await client.get("k");
@@ -84,7 +84,7 @@ test("a watch does not go over either", async (t) => {
   await assert.rejects(client.watch().next(), { code: "otherCluster" });
 });
 
-test("servers of older builds name no cluster, and nothing is compared", async (t) => {
+test("accepts responses from older servers, which send no cluster id", async (t) => {
   const old = await startStub(() => ({ status: 200, body: { version: 1, instance: "1.7" } }));
   t.after(() => old.close());
   const server = await serverOf(t, "ours");
@@ -95,7 +95,7 @@ test("servers of older builds name no cluster, and nothing is compared", async (
   assert.equal(old.seen.filter(({ method }) => method === "PUT").at(-1)?.headers["epoxy-cluster"], "ours");
 });
 
-test("a write that went elsewhere before the client knew its cluster is not called undone", async (t) => {
+test("a write that another cluster acknowledged has an unknown outcome", async (t) => {
   let id = "ours";
   const stub = await startStub(() => ({ status: 200, body: { version: 1, instance: "1.7" }, headers: { "epoxy-cluster": id } }));
   t.after(() => stub.close());

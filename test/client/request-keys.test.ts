@@ -37,7 +37,7 @@ async function connect(t: TestContext, refuse: (input: ProposeInput, nth: number
   return { client, now, keys, proposed };
 }
 
-test("names the hour once a server has sent the time, for each multiplexed request, and leaves given keys alone", async (t) => {
+test("a generated idempotency key has the hour once a server has sent the time, for each multiplexed request, and leaves given keys alone", async (t) => {
   const { client, now, keys } = await connect(t);
   await client.put("k", "1");
   assert.match(keys.pop() as string, /^[0-9a-f-]{36}$/, "a plain one");

@@ -39,7 +39,7 @@ test("a call outlives a restart of its only server, however many attempts that t
   assert.equal(seen.length, 13);
 });
 
-test("a pause before another round is drawn at random", async (t) => {
+test("the backoff between rounds has random jitter", async (t) => {
   const durationAt = async (draw: number) => {
     const { url, seen } = virtualStub(t, () => (seen.length <= 3 ? noQuorum : written));
     const random = t.mock.fn(() => draw);
@@ -62,13 +62,13 @@ test("an endpoint that hangs leaves time to try the next", async (t) => {
   assert.deepEqual([hanging.seen.length, healthy.seen.length], [0, 1]);
 });
 
-test("maxAttempts ends it before its time", async (t) => {
+test("stops retrying after maxAttempts", async (t) => {
   const { url, seen } = await stubAt(t, () => noQuorum);
   await assert.rejects(clientOf(t, { endpoints: [url], maxAttempts: 3 }).put("k", "v"), { code: "noQuorum" });
   assert.equal(seen.length, 3);
 });
 
-test("without a quorum it says so, and not that the lost datacenters cannot be reached", async (t) => {
+test("reports noQuorum in preference to the errors of unreachable datacenters", async (t) => {
   const { url } = virtualStub(t, () => noQuorum);
   const gone = "http://down.test";
   for (const endpoints of [
@@ -108,14 +108,14 @@ test("another program's response is a failure: a write may have happened, a read
   }
 });
 
-test("an address that leads to another one says where", async (t) => {
+test("the error for a redirect names its target", async (t) => {
   const { url } = await stubAt(t, () => ({ status: 301, headers: { location: "https://epoxy.example/v1" } }));
   await assert.rejects(clientOf(t, { endpoints: [url] }).get("k"), {
     message: /responded with 301 and redirects to https:\/\/epoxy.example\/v1/,
   });
 });
 
-test("Retry-After is seconds, or a date by the clock that names it", () => {
+test("parses Retry-After as seconds, or as a date relative to the Date header", () => {
   const date = "Sun, 06 Nov 1994 08:49:07 GMT";
   const cases: [Record<string, string>, number | null][] = [
     [{ "retry-after": "30" }, 30_000],
@@ -163,7 +163,7 @@ test("Retry-After is honoured, as far as the timeout of the call allows", async 
   assert.ok(nowMs < 9_500, "and the last attempt is early enough for a response");
 });
 
-test("a short time holds while a connection is made", async (t) => {
+test("a call's timeout also applies during the TLS handshake", async (t) => {
   // It never responds to the TLS handshake.
   const server = net.createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -179,7 +179,7 @@ test("a short time holds while a connection is made", async (t) => {
   );
 });
 
-test("a name with several addresses has a second for each, by the client, a peer and the console", async (t) => {
+test("the client, peers and the console try each address of a host for one second", async (t) => {
   const made: NetConnectOpts[] = [];
   const connect = net.connect;
   t.mock.method(net, "connect", (options: NetConnectOpts) => {

@@ -97,7 +97,7 @@ test("epoxy-client refuses text with half of a surrogate pair wherever it goes i
   assert.equal((await client.get("k"))?.value, "v");
 });
 
-test("epoxy/client sends it as 0.1.0 did, with a warning", async (t) => {
+test("epoxy/client sends a lone surrogate as 0.1.0 did, with a warning", async (t) => {
   const { client } = await connect(t);
   const half = "Zoë 😀".slice(0, 5);
   const warn = t.mock.method(console, "warn", () => undefined);
@@ -114,7 +114,7 @@ test("epoxy/client sends it as 0.1.0 did, with a warning", async (t) => {
   );
 });
 
-test("JSON makes no null of a number that is none: that would delete", async (t) => {
+test("rejects NaN, which JSON would send as a delete", async (t) => {
   const { client, seen } = await connect(t);
   const none = Number.NaN as unknown as string;
   await assert.rejects(() => client.propose([{ kind: "set", key: "k", value: none }]), TypeError);
@@ -122,7 +122,7 @@ test("JSON makes no null of a number that is none: that would delete", async (t)
   await assert.rejects(() => client.propose([{ kind: "set", key: "k", value: undefined as unknown as string }]), { code: "badRequest" });
 });
 
-test("a value that was read as undefined, since its key is absent, is expected to be absent", async (t) => {
+test("undefined in expectOneOf matches an absent key", async (t) => {
   const { client } = await connect(t);
   const read = async () => (await client.get("k"))?.value as string;
   const written = async (value: string) => (await client.checkAndSet("k", { expectOneOf: [await read()] }, value)).results[0]?.ok;
@@ -130,7 +130,7 @@ test("a value that was read as undefined, since its key is absent, is expected t
   assert.equal((await client.checkAndSet("k", { expectOneOf: [undefined as unknown as string] }, "three")).results[0]?.ok, false);
 });
 
-test("an option that is null is one that is not given", async (t) => {
+test("treats a null option as omitted", async (t) => {
   const { client } = await connect(t);
   const none = { timeoutMs: null, signal: null } as object;
   await client.put("k", "v", none);
@@ -139,7 +139,7 @@ test("an option that is null is one that is not given", async (t) => {
   assert.deepEqual(await client.reserve("free", "me", none), { owner: "me", isMine: true });
 });
 
-test("a list of keys may be mapped: each one's place in it is no option", async (t) => {
+test("get and delete ignore the index that Array.map passes as their options", async (t) => {
   const { client, replica } = await connect(t);
   const keys = ["k", "a/b"];
   for (const key of keys) await client.put(key, "v");
@@ -168,7 +168,7 @@ test("bytes from another realm are accepted", async (t) => {
   assert.deepEqual([...(replica.state.get("p" as never)?.value ?? [])], [1, 2]);
 });
 
-test("options that are no object are a TypeError that says what to give: a prefix given as text would take every key", async (t) => {
+test("rejects options that are not an object, since a prefix given as a string would match every key", async (t) => {
   const { client, seen, url } = await connect(t);
   const refused = (message: RegExp) => ({ name: "TypeError", message });
   for (const wrong of ["doc/", ["doc/"], Buffer.from("doc/"), 7, null, true] as unknown as object[]) {
@@ -203,7 +203,7 @@ test("options that are no object are a TypeError that says what to give: a prefi
   assert.deepEqual(seen, []);
 });
 
-test("a token is taken as a file has it: with a line end, as text or bytes", async (t) => {
+test("accepts a token as text or bytes, and strips its newline and byte order mark", async (t) => {
   const { url, seen } = await connect(t);
   for (const token of ["secret\n", "\ufeffsecret\r\n", Buffer.from("secret\n") as unknown as string, "secret"]) {
     const client = steadyClient({ endpoints: [url], token });
@@ -213,7 +213,7 @@ test("a token is taken as a file has it: with a line end, as text or bytes", asy
   }
 });
 
-test("a wrong address is named, and is no absent key", async (t) => {
+test("reports a 404 for a wrong path with its URL, and not as an absent key", async (t) => {
   const { client, url } = await connect(t, { change: (path) => path.replace("/v1/", "/v2/") });
   const there = { code: "notFound", endpoint: url, message: `${url}: there is nothing at this path; see /docs` };
   await assert.rejects(client.get("k", { mustExist: true }), { ...there, details: { path: "/v2/kv/k" } });

@@ -41,7 +41,7 @@ describe("a client", () => {
       [0, 0, 0, 0, 0],
     );
   });
-  test("keeps a server that refuses as busy as it can be, and is hardly refused", () => {
+  test("keeps an overloaded server at full capacity with few rejected requests", () => {
     const seconds = run({ requestsPerSecond: Array(20).fill(4_000), responsesPerSecond: 1_000 }).slice(2);
     for (const { answered: responded, refused } of seconds) {
       assert.equal(responded, 1_000);
@@ -59,7 +59,7 @@ describe("a client", () => {
     const seconds = run({ requestsPerSecond: Array(10).fill(1_000), responsesPerSecond: 0 }).slice(2);
     for (const { refused } of seconds) assert.ok(refused > 0 && refused < 30, `${refused} refused in a second`);
   });
-  test("is not put off by a few refusals", () => {
+  test("does not throttle after only a few rejections", () => {
     const throttle = createThrottle(() => 0);
     for (let i = 0; i < 7; i++) throttle.begin()?.end(true);
     assert.notEqual(throttle.begin(), null);

@@ -57,7 +57,7 @@ test("concurrent requests never borrow each other's token", async (t) => {
   assert.equal(written.length, order.length);
 });
 
-test("a function that fails sends nothing, and does not hide an unknown outcome", async (t) => {
+test("a token function that fails sends nothing, and does not hide an unknown outcome", async (t) => {
   const stub = virtualStub(t, () => "reset");
   const connect = (token: () => unknown) => virtualClient(t, { endpoints: [stub.url], token, maxAttempts: 2 });
   const asynchronous = connect(async () => "a-token");

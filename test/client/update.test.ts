@@ -19,7 +19,7 @@ async function connect(t: TestContext) {
 }
 const plusOne = (value: WireBytes | null) => String(Number(value ?? 0) + 1);
 
-test("no client's change is lost, from an absent key on", async (t) => {
+test("concurrent updates of an initially absent key lose no change", async (t) => {
   const { client } = await connect(t);
   for (const key of ["n", "count/er"]) {
     const changed = await Promise.all(Array.from({ length: 8 }, () => client.update(key, plusOne, { timeoutMs: 60_000 })));
@@ -42,7 +42,7 @@ test("concurrent updates of one key back off, and all finish within the default 
   assert.ok(change.mock.callCount() < 400, `${change.mock.callCount()} writes`);
 });
 
-test("it returns what the key holds then: the new value, none, or the unchanged one", async (t) => {
+test("update returns the resulting value, whether it is new, deleted or unchanged", async (t) => {
   const { client, replica } = await connect(t);
   assert.deepEqual(await client.update("k", (value) => value), { key: "k", value: null, version: 0 });
   assert.deepEqual(await client.update("k", async () => "one"), { key: "k", value: "one", version: 1 });
@@ -54,7 +54,7 @@ test("it returns what the key holds then: the new value, none, or the unchanged 
   assert.equal(replica.proposed.length, 3, "nothing is written where nothing changes");
 });
 
-test("it ends with its attempts, its timeout or its signal, and with what the function throws", async (t) => {
+test("update fails on maxAttempts, a timeout, an abort, or an error of its function", async (t) => {
   const { client, replica } = await connect(t);
   let runs = 0;
   const outrun = async () => {

@@ -61,7 +61,7 @@ async function take(watching: AsyncGenerator<WatchEvent>, count: number): Promis
   return ids;
 }
 
-test("a stream that breaks goes on behind the last event, also before the first one", async (t) => {
+test("a broken stream resumes after the last event, or from its opening position", async (t) => {
   const { asked: requests, url } = await streams(t, [
     (response) => response.write(": watching\nid: s:4\nevent: position\ndata: {}\n\n", () => response.destroy()),
     (response) => response.write(put("s:5"), () => response.destroy()),
@@ -74,7 +74,7 @@ test("a stream that breaks goes on behind the last event, also before the first 
   assert.deepEqual(requests, [null, "s:4", "s:5", "s:6"]);
 });
 
-test("an event that says how old the stream is counts the time that it lay unread", async (t) => {
+test("a progress event's age includes the time that it was buffered", async (t) => {
   let notify = () => {};
   const { asked: requests, url } = virtualStreams(t, [
     (response) => {
@@ -165,7 +165,7 @@ test("a stream that keeps ending without progress is reopened with backoff", asy
   assert.ok(requests.length > 2 && requests.length < 20, `opened ${requests.length} times in 3 s`);
 });
 
-test("one that begins with a gap requests a position that no datacenter has", async (t) => {
+test("gapFirst requests a position that no datacenter has, so the watch begins with a gap", async (t) => {
   const { asked: requests, url } = await streams(t, [(response) => response.write("event: gap\nid: s:9\ndata: {}\n\n")]);
   const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());
@@ -175,7 +175,7 @@ test("one that begins with a gap requests a position that no datacenter has", as
   await client.close();
 });
 
-test("another datacenter is watched where a balancer finds no server behind it", async (t) => {
+test("a watch fails over when a load balancer has no backend", async (t) => {
   const empty = await startStub(() => ({ status: 404, body: "page not found" }));
   t.after(() => empty.close());
   const { url } = await streams(t, [(response) => response.write(put("b:1"))]);
@@ -184,7 +184,7 @@ test("another datacenter is watched where a balancer finds no server behind it",
   assert.deepEqual(await take(client.watch(), 1), ["b:1"]);
 });
 
-test("when its datacenter stays unreachable it fails over to another one, and reports a gap", async (t) => {
+test("a watch whose datacenter stays unreachable fails over to another one, and reports a gap", async (t) => {
   const first = virtualStreams(t, [(response) => response.write(put("a:1"), () => response.destroy())]);
   const second = virtualStreams(t, [
     (response, after) => response.write(after === "a:1" ? "event: gap\nid: b:9\ndata: {}\n\n" : put("b:1")),
@@ -198,7 +198,7 @@ test("when its datacenter stays unreachable it fails over to another one, and re
   await watching.return(undefined);
 });
 
-test("its datacenter has its time to come back also where nothing was written for long", async (t) => {
+test("a watch waits for its datacenter before failing over, even after a long idle period", async (t) => {
   const first = virtualStreams(t, [
     (response) => response.write(": watching\nid: a:1\n\n", () => virtualClock.after(5_500, () => response.destroy())),
     (response) => response.write(put("a:2")),
@@ -224,13 +224,13 @@ test("a client that is closed ends its watches", async (t) => {
   assert.equal((await ended).done, true);
 });
 
-test("no reachable server, or an invalid position: it ends with that error", async (t) => {
+test("a watch fails with unreachable if no server can be reached", async (t) => {
   const nobody = steadyClient({ endpoints: [await freeUrl()], timeoutMs: 300 });
   t.after(() => nobody.close());
   await assert.rejects(take(nobody.watch(), 1), (thrown) => thrown instanceof NothingHappened && thrown.code === "unreachable");
 });
 
-test("an aborted signal ends it, whatever has come already", async (t) => {
+test("an aborted watch ends without delivering its buffered events", async (t) => {
   const { url } = await streams(t, [(response) => response.write(put("s:1") + put("s:2"))]);
   const client = steadyClient({ endpoints: [url] });
   t.after(() => client.close());

@@ -25,7 +25,7 @@ for (const [what, letters, removes, addsVoter, spares, warning] of [
   ["removing the only voter", "ul", 1, false, [0, -1], /only voter/],
   ["replacing a voter without a quorum", "udd", 3, true, [-1, 0], /has no quorum/],
 ] as const)
-  test(`the fault tolerance when ${what}`, () => {
+  test(`predicts the fault tolerance when ${what}`, () => {
     const forecast = forecastOf(clusterOf(letters), { removes, addsVoter });
     assert.deepEqual([forecast.before.spare, forecast.after.spare], spares);
     assert.match(forecast.warning?.text ?? "", warning ?? /^$/);

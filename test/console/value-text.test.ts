@@ -19,7 +19,7 @@ test("the editor's line separator is CRLF only if all lines have it", () => {
   assert.deepEqual(["", "a\r\nb\rc\r\n", "a\r\nb\n", "a\r"].map(lineBreakOf), ["\n", "\r\n", "\n", "\n"]);
 });
 
-test("hex keeps every byte, and a draft that is no value is refused", () => {
+test("hex keeps every byte, and an invalid draft is refused", () => {
   const all = { base64: Buffer.from(Array.from({ length: 256 }, (_, byte) => byte)).toString("base64") };
   for (const value of [all, "", "\ufeffé\r"]) assert.deepEqual(fromEditable(toEditable(value, "hex"), "hex"), value);
   for (const hex of ["00\n0", "00\n0 0", "00\n0x41", "00\ngg"]) assert.throws(() => fromEditable(hex, "hex"), /line 2/);

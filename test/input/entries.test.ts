@@ -217,7 +217,7 @@ const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [Buffer.from("28b52ffd00", "hex"), /zstd/],
 ];
 for (const [index, [file, cause, options]] of refused.entries())
-  test(`refusal ${index + 1}: ${cause.source}`, () => assert.rejects(read(file, options), cause));
+  test(`rejects invalid file ${index + 1}: ${cause.source}`, () => assert.rejects(read(file, options), cause));
 
 test("an endless value is refused with the limit, and a truncated line with its place", async () => {
   async function drain(first: string, repeated: string) {

@@ -11,25 +11,25 @@ const bytes = (...parts: (string | number[])[]) =>
   Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : Buffer.from(part))));
 const bigEndian = (text: string) => Buffer.from(text, "utf16le").swap16();
 
-describe("bytes become the text that was saved", () => {
+describe("text is decoded from", () => {
   const text = '{"name": "café 東京 \ufffd"}\r\n';
   const cases: [string, Uint8Array][] = [
     ["UTF-8", bytes(text)],
-    ["UTF-8 with a mark", bytes([0xef, 0xbb, 0xbf], text)],
-    ["UTF-16 with a mark", bytes([0xff, 0xfe], [...Buffer.from(text, "utf16le")])],
-    ["UTF-16 without one", Buffer.from(text, "utf16le")],
-    ["UTF-16, high byte first", bytes([0xfe, 0xff], [...bigEndian(text)])],
-    ["UTF-16, high byte first, without a mark", bigEndian(text)],
+    ["UTF-8 with a BOM", bytes([0xef, 0xbb, 0xbf], text)],
+    ["UTF-16 with a BOM", bytes([0xff, 0xfe], [...Buffer.from(text, "utf16le")])],
+    ["UTF-16 without a BOM", Buffer.from(text, "utf16le")],
+    ["UTF-16BE with a BOM", bytes([0xfe, 0xff], [...bigEndian(text)])],
+    ["UTF-16BE without a BOM", bigEndian(text)],
   ];
   for (const [name, saved] of cases) test(name, () => assert.equal(decodeText(saved), text));
-  test("nothing", () => assert.equal(decodeText(bytes()), ""));
+  test("an empty file", () => assert.equal(decodeText(bytes()), ""));
 });
 
-describe("other bytes are refused by their place", () => {
+describe("invalid encodings are rejected, with their position if it is known", () => {
   const cases: [string, Uint8Array, RegExp][] = [
     ["a Windows code page", bytes('{\r\n"é": "caf', [0xe9], '"}'), /^line 2, column 10: it is not saved as UTF-8/],
-    ["at once, behind a mark", bytes([0xef, 0xbb, 0xbf, 0xe9]), /^line 1, column 1: /],
-    ["behind a true U+FFFD", bytes("\ufffd\ufffda\ufffd", [0xff], "\ufffd"), /^line 1, column 5: /],
+    ["an invalid byte right after the BOM", bytes([0xef, 0xbb, 0xbf, 0xe9]), /^line 1, column 1: /],
+    ["an invalid byte after a literal U+FFFD", bytes("\ufffd\ufffda\ufffd", [0xff], "\ufffd"), /^line 1, column 5: /],
     ["a truncated character at the end", bytes("東", [0xe6, 0x9d]), /^line 1, column 2: /],
     ["UTF-16 that lost a byte", bytes([0xff, 0xfe, 0x7b, 0, 0x7d]), /saved as UTF-16 and is corrupt/],
   ];
@@ -44,33 +44,33 @@ describe("other bytes are refused by their place", () => {
 
 describe("invalid JSON is reported with its position and cause", () => {
   const cases: [string, string, string][] = [
-    ["a comma too many", '{\n  "a": [1, 2],\n}', 'line 2, column 14: there is a comma too many: "}" follows'],
-    ["one in a list", "[1,2, ]", 'line 1, column 5: there is a comma too many: "]" follows'],
+    ["a trailing comma in an object", '{\n  "a": [1, 2],\n}', 'line 2, column 14: there is a comma too many: "}" follows'],
+    ["a trailing comma in an array", "[1,2, ]", 'line 1, column 5: there is a comma too many: "]" follows'],
     ["a comment", '{\r\n  // here\r\n  "a": 1}', "line 2, column 3: JSON has no comments"],
-    ["a comment behind an entry", '{"a": 1, # b\n"c": 2}', "line 1, column 10: JSON has no comments"],
+    ["a comment after an entry", '{"a": 1, # b\n"c": 2}', "line 1, column 10: JSON has no comments"],
     ["curly quotes", "{“a”: 1}", 'line 1, column 2: these quotes are curly: write "'],
     ["a curly quote at the end", '{"a”: "b"}', 'line 1, column 8: a quote before this is curly: write "'],
     ["single quotes", "{'a': 1}", 'line 1, column 2: JSON has one kind of quotes: "'],
     ["a comment in front", "# here\n{}", "line 1, column 1: JSON has no comments"],
-    ["YAML behind a comment", "# here\n\n# there\nname: paris\n", "it looks like YAML"],
+    ["YAML after a comment", "# here\n\n# there\nname: paris\n", "it looks like YAML"],
     ["a fence of Markdown", "```json\n{}\n```\n", "line 1, column 1: the fence around it (```) belongs to the page it was copied from"],
     ["YAML", "name: paris\nredis: redis://127.0.0.1:6379\n", "it looks like YAML"],
     ["a name without quotes", "{a: 1}", 'line 1, column 2: a name in "…" must stand here'],
     ["a missing comma", '{"a": 1\n"b": 2}', 'line 2, column 1: a comma or "}" is missing'],
     ["a missing colon", '{"a" 1}', "line 1, column 6: a colon is missing"],
     ["a truncated file", '{"a": [1', "line 1, column 9: it ends too early: something that was opened is not closed"],
-    ["a quote that stays open", '{"a": "b\n}', "line 1, column 7: the quote that is opened here is not closed in its line"],
+    ["an unterminated string", '{"a": "b\n}', "line 1, column 7: the quote that is opened here is not closed in its line"],
     ["a backslash", '{"a": "C:\\epoxy"}', "line 1, column 10: a backslash within quotes is written \\\\"],
     ["a tab in a text", '{"a": "\t"}', "line 1, column 8: a tab within quotes is written \\t"],
-    ["a space that is none", '{"a":\u00a01}', "line 1, column 6: there is an invisible character here that is not a plain space"],
-    ["more than one", "{} {}", "line 1, column 4: there is more text after the end"],
-    ["Python's words", '{"a": True}', 'line 1, column 7: a value must stand here: text in "…", a number, true, false, null, {…} or […]'],
+    ["a non-breaking space", '{"a":\u00a01}', "line 1, column 6: there is an invisible character here that is not a plain space"],
+    ["a second top-level value", "{} {}", "line 1, column 4: there is more text after the end"],
+    ["Python's True", '{"a": True}', 'line 1, column 7: a value must stand here: text in "…", a number, true, false, null, {…} or […]'],
     [
       "a number with a unit",
       '{"a": 10s}',
       'line 1, column 7: a value must stand here: text in "…", a number, true, false, null, {…} or […]',
     ],
-    ["a comment right behind a word", "[true# b\n]", "line 1, column 6: JSON has no comments"],
+    ["a comment right after a literal", "[true# b\n]", "line 1, column 6: JSON has no comments"],
     ["a block comment", "[1 /* b */]", "line 1, column 4: JSON has no comments"],
     ["nothing", " \n", "it is empty"],
   ];
@@ -101,7 +101,7 @@ describe("invalid JSON is reported with its position and cause", () => {
   });
 });
 
-test("the nearest name", () => {
+test("suggests the closest known name, or none if all are too different", () => {
   const known = ["REDIS", "API_URL", "API_LISTEN", "PEER_SECRET", "PEER_SECRET_PREVIOUS", "NAME", "logLevel"];
   const cases: [string, string | null][] = [
     ["REDIS_URL", "REDIS"],
@@ -117,7 +117,7 @@ test("the nearest name", () => {
   for (const [given, near] of cases) assert.equal(nearestName(given, known), near, given);
 });
 
-test("a name that is not known is text, and short", () => {
+test("escapes and truncates an unknown name in the message", () => {
   assert.equal(unknownName("raed", ["keys", "read"]), '"raed" (did you mean read?); known: keys, read');
   assert.equal(unknownName("\x1b[2J", []), '"\\u001b[2J"; known: none');
   assert.equal(unknownName("x".repeat(1_000_000), ["read"]), `"${"x".repeat(64)}"; known: read`);

@@ -21,7 +21,7 @@ const lines = [
   { number: 6, text: "last" },
 ];
 
-test("lines have their text and number, wherever the pieces end", async () => {
+test("yields the same numbered lines for every chunk size", async () => {
   for (let size = 1; size <= text.length; size++) assert.deepEqual(await read(text, size), lines, `pieces of ${size} bytes`);
   assert.deepEqual(await read(Buffer.alloc(0), 1), []);
 });

@@ -14,7 +14,7 @@ function report(protocol: string): LabReport {
   };
 }
 
-test("two workloads, two regions, two protocols: eight solid lines and eight dashed", () => {
+test("draws a solid and a dashed line for each workload, region and protocol", () => {
   const reports = [report("one"), report("two")];
   const svg = drawChart("a < b", [
     { title: "first", reports },
@@ -26,7 +26,7 @@ test("two workloads, two regions, two protocols: eight solid lines and eight das
   assert.doesNotMatch(svg, /NaN|undefined/);
 });
 
-test("each of twelve protocols stands in the legend, within the picture and beside the others", () => {
+test("the legend fits twelve protocols into the chart at distinct positions", () => {
   const names = Array.from({ length: 12 }, (_, i) => `protocol-${i}-with-a-name`);
   const svg = drawChart("twelve", [{ title: "first", reports: names.map(report) }]);
   const width = Number(/width="(\d+)"/.exec(svg)?.[1]);

@@ -35,7 +35,7 @@ test("writes that arrive while one of their key is in flight form the next wave,
   await Promise.all(all);
 });
 
-test("the next wave begins also where one of this one failed", async () => {
+test("the next wave begins even if a write of the current one fails", async () => {
   const gate = createGate();
   const failed = gate.through("k", () => Promise.reject(new Error("no quorum")));
   const next = gate.through("k", async () => {});

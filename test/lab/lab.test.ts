@@ -77,7 +77,7 @@ describe("the safety check", () => {
   });
 });
 
-test("a region matrix has two forms, and regions with hyphens the second", () => {
+test("parses nested and flat region matrices, and requires nesting for names with hyphens", () => {
   const matrix = parseMatrix('{"us-east-1": {"us-east-1": 2, "eu-west-1": 70}, "eu-west-1": {"us-east-1": 70}, "paris-lima": 180.5}');
   assert.deepEqual(matrix.regions, ["us-east-1", "eu-west-1", "paris", "lima"]);
   assert.deepEqual(

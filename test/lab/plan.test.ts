@@ -15,7 +15,7 @@ const input = {
   conflictShare: 0.02,
 };
 
-test("users in California: Oregon is nearest, and matters most when it is gone", () => {
+test("ranks CA, VA and OR first for users in California, with the loss of CA as the worst case", () => {
   const [best] = rankPlacements(input);
   assert.deepEqual(best?.placement, ["CA", "VA", "OR"]);
   assert.deepEqual(best?.now, { writeP50: 21.1, writeP99: 42.2, readP50: 21.1, readP99: 21.1 });
@@ -24,7 +24,7 @@ test("users in California: Oregon is nearest, and matters most when it is gone",
   assert.equal(best?.oneDown.writeP50, 21.1 + 72.5);
 });
 
-test("it agrees with what the lab runs", async () => {
+test("the planner predicts the write latency that the lab simulates", async () => {
   const workload = { ...defaults.workload, keys: { kind: "conflicts", share: 0 } as const, clientsPerRegion: 1 };
   const placement = ["CA", "VA", "EU"];
   const run = await runSetting({ ...defaults, matrix: builtIn, placement, protocol: "epaxos-star", workload, seconds: 2 });

@@ -11,7 +11,7 @@ const [one, two, three, four] = [1, 2, 3, 4] as ReplicaId[] as [ReplicaId, Repli
 /** The messages that would reveal it to the others, or request the report of replica 3. */
 const kept: readonly PeerRequest["kind"][] = ["preAccept", "accept", "commit", "recover", "sync", "freeze", "closePrepare", "closeAccept"];
 
-test("becomes a Nop for the others too, once its owner is removed", async (t) => {
+test("an abandoned instance becomes a Nop at the other replicas once its owner is removed", async (t) => {
   const cluster = await createMemoryCluster({ datacenters: 4, learns: false });
   t.after(() => cluster.stop());
   const transferFrom = async (datacenter: number, source: ReplicaId) => {

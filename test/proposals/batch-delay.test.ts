@@ -40,14 +40,14 @@ describe("the next batch waits", () => {
   test("not before the request rate is known", () => assert.equal(delayMs(busy(1), noLoad(), 60, limits), 0));
 });
 
-test("a commit that only waits to share a message waits by the CPU load, however many clients there are", () => {
+test("the delay of a commit message grows with the CPU load", () => {
   assert.deepEqual(
     [0, 0.3, 0.65, 1].map((share) => Math.round(busyMs(busy(share), 60, limits))),
     [0, 0, 30, 60],
   );
 });
 
-describe("a pause of a busy process ends early", () => {
+describe("the batch delay of a busy process", () => {
   const maxMs = 3_600_000;
   const { signal } = createStop();
   /** `sent` of the requests in flight were just sent as one batch. */
@@ -62,16 +62,16 @@ describe("a pause of a busy process ends early", () => {
     return over;
   }
 
-  test("once as many requests wait as the previous batch had", async () => {
+  test("ends early once as many requests wait as the previous batch had", async () => {
     assert.deepEqual([await isOver(30, 29), await isOver(30, 30)], [false, true]);
   });
-  test("not while most requests are in flight elsewhere: small batches would stay small", async () => {
+  test("does not end early while most requests are in flight elsewhere: small batches would stay small", async () => {
     assert.deepEqual([await isOver(5, 5), await isOver(5, 20)], [false, true]);
   });
-  test("but once an instance is full", async () => {
+  test("ends early once an instance is full", async () => {
     assert.deepEqual([await isOver(64, 63, 200), await isOver(64, 64, 200)], [false, true]);
   });
-  test("but not each sixteenth: a few clients would otherwise be taken for all there are", async () => {
+  test("runs in full every sixteenth time, so that the number of clients is not underestimated", async () => {
     const clients = clientsOf({ everyMs: 2, staysMs: 80 });
     const stops = Array.from({ length: 16 }, createStop);
     const ended = [];
@@ -83,6 +83,6 @@ describe("a pause of a busy process ends early", () => {
     }
     assert.deepEqual(ended, [...Array.from({ length: 15 }, () => true), false]);
   });
-  test("or does not begin if enough requests wait already", () =>
+  test("is skipped if enough requests are already waiting", () =>
     batchDelay(busy(1), clientsOf({ everyMs: 2, staysMs: 80 }), { sent: 30, waiting: 30, maxMs, signal }, limits));
 });

@@ -41,13 +41,13 @@ describe("concurrent requests", () => {
     for (const index of many(20)) assert.equal(await cluster.read(2, `k${index}`), index === 3 ? "there before" : `v${index}`);
   });
 
-  test(`up to ${defaultLimits.batchEntriesMax} of them`, async (t) => {
+  test(`share an instance in batches of up to ${defaultLimits.batchEntriesMax}`, async (t) => {
     const cluster = await formed(t);
     const responses = await Promise.all(many(2 * defaultLimits.batchEntriesMax).map((index) => cluster.propose(1, set(`k${index}`, "v"))));
     assert.deepEqual(sizes(responses), [defaultLimits.batchEntriesMax, defaultLimits.batchEntriesMax]);
   });
 
-  test("also if they arrive shortly after one another while the process is overloaded", async (t) => {
+  test("share an instance if they arrive shortly after one another while the process is overloaded", async (t) => {
     const cluster = await formed(t, { busyShare: () => 1 });
     cluster.limits.batchPauseMaxMs = 300;
     const pending: Promise<{ readonly instance: number }>[] = [];
@@ -63,14 +63,14 @@ describe("concurrent requests", () => {
     assert.ok(Math.max(...[...momentsOf.values()].map(({ size }) => size)) >= 4);
   });
 
-  test("and large values go in instances of their own", async (t) => {
+  test("get separate instances for large values", async (t) => {
     const cluster = await formed(t);
     const large = "v".repeat(defaultLimits.batchBytesMax);
     const responses = await Promise.all(many(4).map((index) => cluster.propose(1, set(`k${index}`, large))));
     assert.deepEqual(sizes(responses), [1, 1, 1, 1]);
   });
 
-  test("as do transactions on many keys: the old value of each is in memory at once", async (t) => {
+  test("are split if their transactions have many keys, whose old values are all in memory at once", async (t) => {
     const cluster = await formed(t);
     const txn = (i: number): Command => {
       const commands = many(200).map((n) => ({ kind: "set", key: key(`${i}.${n}`), value: null }) as const);
@@ -80,7 +80,7 @@ describe("concurrent requests", () => {
     assert.ok(Math.max(...sizes(responses)) * 200 <= fixedLimits.commandsMax, `${sizes(responses)}`);
   });
 
-  test("as do many expected values, because each message of an instance repeats them all", async (t) => {
+  test("are split if they have many expected values, because each message of an instance repeats them all", async (t) => {
     const cluster = await formed(t);
     const expect = { kind: "oneOf", values: Array.from({ length: fixedLimits.expectValuesMax }, () => bytes("")) } as const;
     const commands = many(fixedLimits.expectationsMax / fixedLimits.expectValuesMax).map(

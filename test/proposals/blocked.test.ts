@@ -29,7 +29,7 @@ describe("a blocked instance", () => {
     assert.deepEqual(blocked.release(d), [a]);
   });
 
-  test("is not tried again once it waits no more", () => {
+  test("is no longer tracked once it is unblocked", () => {
     const blocked = createBlocked();
     blocked.block(a, d);
     blocked.unblock(a);

@@ -30,7 +30,7 @@ function voterWith(aheadMinutes: readonly (number | null)[]) {
   return ctx;
 }
 
-describe("the time", () => {
+describe("the cluster time", () => {
   const DAY = 24 * 60;
   const cases = [
     { name: "of a single voter is its own", clocks: [-DAY], expected: -DAY },
@@ -51,7 +51,7 @@ describe("the time", () => {
     { name: "is that of three of five, with wrong ones on both sides", clocks: [-DAY, DAY, 0, 0, 0], expected: -1 },
     { name: "is that of three where one of five is unreachable", clocks: [DAY, 0, 0, 0, null], expected: 1 },
     { name: "is unknown where two of five agree and two are unreachable", clocks: [DAY, DAY, 0, null, null], expected: null },
-    { name: "is unknown where four are two and two", clocks: [DAY, DAY, 0, 0], expected: null },
+    { name: "is unknown if four voters split evenly", clocks: [DAY, DAY, 0, 0], expected: null },
   ];
   for (const { name, clocks, expected } of cases)
     test(name, () => {
@@ -105,7 +105,7 @@ describe("a request is executed once within 24 hours", () => {
     { name: "a day behind", hours: -24 },
     { name: "three days ahead", hours: 72 },
   ])
-    test(`where the first attempt met a clock ${name}, or the second did`, async (t) => {
+    test(`if the first attempt or the retry reaches a datacenter whose clock is ${name}`, async (t) => {
       const { cluster, pass } = await withWrongClock(t, { datacenter: 2, hours });
       // The newest closed hour, which is the lower bound of timestamps, is old by then.
       await pass(30);
@@ -117,7 +117,7 @@ describe("a request is executed once within 24 hours", () => {
       assert.equal(await cluster.read(3, "n"), "2");
     });
 
-  test("where one datacenter is unreachable and the clocks of those left differ by hours: neither takes it, and both take others", async (t) => {
+  test("because the two reachable voters refuse idempotency keys while their clocks differ by hours", async (t) => {
     const wrong = { datacenter: 1, hours: 0 };
     const { cluster } = await withWrongClock(t, wrong);
     await send(cluster, 2, "key");
@@ -160,7 +160,7 @@ describe("hours are closed", () => {
     assert.ok(newestClosed(cluster) <= timestampHour(virtualClock.wallMs()) + 10 - 7);
   });
 
-  test("one after the other, no faster than they pass, where a clock that was ten days ahead has closed them before", async (t) => {
+  test("one at a time and at most one per hour, after a clock that was ten days ahead is corrected", async (t) => {
     let hours = 240;
     const cluster = await formed(t, {
       wallMs: () => virtualClock.wallMs() + hours * BUCKET_MS,

@@ -106,7 +106,7 @@ describe("a replica with a corrupt record", () => {
     assert.equal(cluster.replica(3).report().members?.members.length, 3);
   });
 
-  test("until then it uses the last known members, not those of the last change of voters", async () => {
+  test("uses the last known members until the repair, not those of the last change of voters", async () => {
     const fourth = { id: 4 as ReplicaId, name: "dc-4", peerUrl: "http://four", apiUrl: "http://four" };
     await cluster.replica(1).changeMembers((members) => {
       const member = { ...fourth, voter: false, incarnation: null, leaving: false };
@@ -124,7 +124,7 @@ describe("a replica with a corrupt record", () => {
     await until("it is repaired", () => cluster.replica(3).report().problems.length === 0);
   });
 
-  test("one that a process had in memory and has rewritten since is no longer corrupt", async () => {
+  test("stops reporting the record once it is rewritten from the cache", async () => {
     const { disk: storage } = cluster.datacenter(3);
     storage.records.set("m:progress", flip(storage.records.get("m:progress") as Uint8Array));
     await until("the corruption is found", () => /damaged/.test(cluster.replica(3).report().problems.join()));

@@ -49,7 +49,7 @@ describe("65a, 65b: in an epoch that is over", () => {
     assert.equal(recoveredAt(recovery, at, own), 0);
   });
 
-  test("a turn is that of the nearest quorum, however slow the others and the new replica are", () => {
+  test("the recovery delay depends on the nearest quorum, not on slower voters or the new replica", () => {
     const { recovery, at } = drainingReplica();
     const turnMs = recoveredAt(recovery, at, others);
     assert.ok(turnMs !== null && turnMs >= defaultLimits.drainTurnMs && turnMs <= 3 * defaultLimits.drainTurnMs, `${turnMs}`);

@@ -31,21 +31,21 @@ const cases: readonly { readonly name: string; readonly call: ReturnType<typeof 
     call: redisWith(primary.replace("7.0.15", "6.2.14")),
     says: [/^Redis 6\.2\.14 is too old: install Redis 7/],
   },
-  { name: "one that names no version is too old", call: redisWith("role:master\r\n"), says: [/^Redis unknown is too old/] },
+  { name: "a Redis that reports no version is too old", call: redisWith("role:master\r\n"), says: [/^Redis unknown is too old/] },
   { name: "a Redis replica is unsafe", call: redisWith(primary.replace("role:master", "role:slave")), says: [/use the primary/] },
-  { name: "a Redis cluster is not fit", call: redisWith(primary.replace("enabled:0", "enabled:1")), says: [/cluster-enabled no/] },
+  { name: "Redis Cluster is rejected", call: redisWith(primary.replace("enabled:0", "enabled:1")), says: [/cluster-enabled no/] },
   {
-    name: "one that refuses all writes since a snapshot failed",
+    name: "a Redis that refuses writes after a failed snapshot is reported",
     call: redisWith(`${primary}rdb_last_bgsave_status:err\r\n`, { "stop-writes-on-bgsave-error": "yes", save: "3600 1" }),
     says: [/since a snapshot of it failed.*CONFIG SET save ""/],
   },
   {
-    name: "one that has failed at a snapshot and makes no more",
+    name: "a failed snapshot is ignored once snapshots are disabled",
     call: redisWith(`${primary}rdb_last_bgsave_status:err\r\n`, { "stop-writes-on-bgsave-error": "yes", save: "" }),
     says: [],
   },
   {
-    name: "one that cannot write its log",
+    name: "a Redis that cannot write its append-only file is reported",
     call: redisWith(`${primary}aof_last_write_status:err\r\n`),
     says: [/could not write its append-only file, and refuses every write until it can: check whether its disk is full/],
   },
@@ -65,7 +65,7 @@ const cases: readonly { readonly name: string; readonly call: ReturnType<typeof 
     ],
   },
   {
-    name: "one that does not reveal a setting is not trusted",
+    name: "a Redis that does not reveal a setting is not trusted",
     call: redisWith(primary, { appendfsync: null }),
     says: [/does not say what appendfsync is/],
   },
@@ -78,12 +78,12 @@ for (const { name, call, says } of cases) {
   });
 }
 
-describe("a first append-only file keeps nothing until it is written whole", () => {
+describe("Redis is not durable until its first append-only file is complete", () => {
   const infoOf = (run: string, isWriting: boolean) =>
     `${primary}run_id:${run}\r\naof_rewrite_in_progress:${isWriting ? 1 : 0}\r\naof_rewrite_scheduled:0\r\n`;
   const first = /first append-only file/;
 
-  test("for a process that saw that there was none", async () => {
+  test("for a process that saw appendonly disabled", async () => {
     const check = createDurabilityCheck(notCalled);
     assert.match((await check(redisWith(infoOf("a", false), { appendonly: "no" }))).join(), /appendonly is 'no'/);
     assert.match((await check(redisWith(infoOf("a", true)))).join(), first);
@@ -102,7 +102,7 @@ describe("a first append-only file keeps nothing until it is written whole", () 
     assert.match((await check(redisWith(scheduled))).join(), first);
   });
 
-  test("for any process, if it was off since the last one, and no later rewrite is mistaken for it", async (t) => {
+  test("after appendonly is turned off and on, but stays durable during an ordinary rewrite", async (t) => {
     const redis = await startRedis({ args: ["--rdb-key-save-delay", "10000"] });
     t.after(() => redis.stop());
     const call = (...command: string[]) => queryRedis(redis.url, [command]).then(([response]) => response);
@@ -134,7 +134,7 @@ test("a Redis that blocks CONFIG is reported once, with what that means", async 
   assert.match(problems[0] ?? "", /allow CONFIG GET\. A managed Redis that blocks CONFIG cannot be used/);
 });
 
-test("a Redis is at its maxmemory from there on until it is clearly below", async () => {
+test("Redis counts as full from exceeding maxmemory until it is clearly below it", async () => {
   const check = createMaxmemoryCheck();
   const isFull = async (used: number, notCounted = 0, max = 1000) =>
     (await check(async () => `used_memory:${used}\r\nmaxmemory:${max}\r\nmem_not_counted_for_evict:${notCounted}\r\n`)) !== null;
@@ -143,7 +143,7 @@ test("a Redis is at its maxmemory from there on until it is clearly below", asyn
   assert.equal(await isFull(1001, 0, 0), false, "0 is no limit");
 });
 
-test("one that fails during a check has no problems of its own", async () => {
+test("a connection failure during the check is thrown, and not reported as a bad setting", async () => {
   const check = createDurabilityCheck(notCalled);
   const unreachable = async (command: string) => {
     if (command === "CONFIG") throw new Error("Redis cannot be reached");

@@ -29,7 +29,7 @@ async function race(cluster: MemoryCluster, name: string, datacenters: readonly 
   );
 }
 
-test("all five want each key at once, then three of them while the other two are unreachable", async (t) => {
+test("racing writes have one winner for each key, with five voters and with two of them partitioned", async (t) => {
   const cluster = await formed(t, { datacenters: 5 });
   await race(cluster, "five", [1, 2, 3, 4, 5]);
   for (const datacenter of [4, 5]) cluster.isolate(datacenter);

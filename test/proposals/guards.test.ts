@@ -6,7 +6,7 @@ import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 
-test("an optimistic read believes a voter that has the key, however late it responds, before those that do not", async (t) => {
+test("an optimistic read prefers a slow voter that has the key to faster ones that lack it", async (t) => {
   const cluster = await formed(t);
   cluster.intercept(({ from, to, request }) => {
     if (from === 1 && (request.kind === "commit" || request.kind === "sync")) return "lost";

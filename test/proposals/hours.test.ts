@@ -61,7 +61,7 @@ test("a request executes once, also at a server that was paused with it for thre
   assert.equal(await cluster.read(3, "n"), "1");
 });
 
-test("an hour of long ago is refused, and one far ahead, whose idempotency record would stay until then", async (t) => {
+test("rejects an idempotency key whose hour is too far in the past or the future", async (t) => {
   const { cluster, named } = await open(t);
   for (const hours of [-100, -3, 2, 100])
     assert.equal(await codeOf(send(cluster, 1, named("key", hours))), "idempotencyKeyExpired", `${hours}`);

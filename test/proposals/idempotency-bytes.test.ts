@@ -15,7 +15,7 @@ const BATCH = 500;
 const RECORDS = 10_000;
 const HOUR_S = 3_600;
 
-test("100 writes a second of the client library leave less than 300 MB", async (t) => {
+test("the idempotency records of 100 client writes a second take less than 300 MB", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const store = await openRedisStore({ url: redis.url, processId: "p", log: silentLog });

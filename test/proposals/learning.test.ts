@@ -48,7 +48,7 @@ test("a learner finds voters that have moved since they began to vote", async (t
   await until("datacenter 2 serves", () => cluster.replica(2).report().problems.length === 0);
 });
 
-test("a transfer that restarts at another source has nothing of the one before it, and late pages of that one are refused", async (t) => {
+test("a transfer that restarts at another source discards the earlier data, and refuses the old source's late pages", async (t) => {
   const cluster = await createMemoryCluster({ datacenters: 3, learns: false });
   t.after(() => cluster.stop());
   await cluster.begin();
@@ -127,7 +127,7 @@ test("RECONFIGURE 3: a transfer completes even if more changes happen during it 
   await until("both are the same", async () => (await cluster.process(1).store.digest()) === (await cluster.process(2).store.digest()));
 });
 
-test("RECONFIGURE 3: changes that fill their pages sooner than records do are followed to their end, so that the transfer completes", async (t) => {
+test("RECONFIGURE 3: a transfer does not restart when the changes take more pages than the records", async (t) => {
   const cluster = await sourceAndLearner(t, { keys: 160, changesMax: 6 });
   Object.assign(cluster.limits, { snapshotPageEntries: 4, snapshotPagesTogether: 2, snapshotChangesEntries: 1 });
   let pages = 0;
@@ -173,7 +173,7 @@ async function halfTransferred(t: { after(fn: () => unknown): void }) {
   return { cluster, newcomer: learner, cursors, last: cursors.at(-1) as string, copied: transferred, names, put, assertSame };
 }
 
-test("RECONFIGURE 3: no cursor has a name, and another process goes on from an old one where the store says", async (t) => {
+test("RECONFIGURE 3: cursors contain no key name, and another process resumes from the stored position", async (t) => {
   const { cluster, newcomer: learner, cursors, names, assertSame } = await halfTransferred(t);
   await learner.kill();
   const next = await cluster.start(2);
@@ -245,7 +245,7 @@ test("RECONFIGURE 3: a page that is stored late puts no older value or idempoten
   for (let i = 0; i < 6; i++) assert.equal(await cluster.local(2, `k${i}`), "new");
 });
 
-test("RECONFIGURE 3: pages with the results of idempotency keys are no longer than a message, and go on to the end", async (t) => {
+test("RECONFIGURE 3: pages of large idempotency records fit into a message, and cover all records", async (t) => {
   const cluster = await sourceAndLearner(t);
   const source = cluster.replica(1);
   await cluster.propose(1, set("large", "v".repeat(fixedLimits.valueBytesMax)));

@@ -9,7 +9,7 @@ import { formed, set, until } from "../support/virtual-cluster.ts";
 
 const voters = (...ids: number[]) => ids as ReplicaId[];
 
-test("the remaining members joined later and have no instances for it: it resyncs, and the cluster goes on", async (t) => {
+test("a lagging replica resyncs if the remaining members joined later and lack its missing instances", async (t) => {
   const cluster = await formed(t, { datacenters: 4, voters: 3, limits: { leftBehindMs: 1_500 } });
   cluster.isolate(3);
   await cluster.propose(1, set("k", "1"));
@@ -33,7 +33,7 @@ test("the remaining members joined later and have no instances for it: it resync
   for (const datacenter of [3, 4]) assert.deepEqual(cluster.process(datacenter).fatal, []);
 });
 
-test("until the peers respond that they lack an instance, it keeps its data and waits for it", async (t) => {
+test("a lagging replica keeps its data until the peers confirm that they lack an instance", async (t) => {
   const cluster = await formed(t, { limits: { leftBehindMs: 300 } });
   cluster.isolate(3);
   await cluster.propose(1, set("k", "1"));
@@ -53,7 +53,7 @@ test("until the peers respond that they lack an instance, it keeps its data and 
   assert.deepEqual([await cluster.local(3, "k"), learnings.length], ["1", 1]);
 });
 
-test("all members that it knew were replaced: the new ones introduce themselves", async (t) => {
+test("a lagging replica learns of the new members after all those that it knew were replaced", async (t) => {
   const cluster = await formed(t, { datacenters: 5, voters: 3, limits: { leftBehindMs: 1_500 } });
   cluster.isolate(3);
   for (const datacenter of [4, 5]) await cluster.join(datacenter);
@@ -70,7 +70,7 @@ test("all members that it knew were replaced: the new ones introduce themselves"
   assert.equal(await cluster.read(3, "k", 10_000), "2");
 });
 
-test("one with a corrupt value keeps its data when an epoch ends without it: it could not even discard that", async (t) => {
+test("a lagging replica with a corrupt value keeps its data when an epoch ends without it", async (t) => {
   const cluster = await formed(t, { limits: { leftBehindMs: 1_000 } });
   for (const key of ["a", "k"]) await cluster.propose(1, set(key, "1"));
   await until("3 has them", async () => (await cluster.local(3, "k")) === "1");

@@ -24,7 +24,7 @@ test("of thirty concurrent adds, as many succeed as the limit allows, each with 
   );
 });
 
-test("a cluster of an older format refuses them, also inside a txn", async (t) => {
+test("a cluster of an older format refuses adds with limits, also inside a txn", async (t) => {
   const cluster = await formed(t, { newestFormat: 2 });
   for (const command of [take, { kind: "txn", checks: [], commands: [take] } as Command])
     await assert.rejects(cluster.propose(1, command), {

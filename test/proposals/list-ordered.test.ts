@@ -30,7 +30,7 @@ describe("a linearizable list", () => {
     late.abort();
   });
 
-  test("has writes that this datacenter never received, and that the others have left behind", async (t) => {
+  test("has writes that this datacenter never received, and that the others have already executed", async (t) => {
     const cluster = await formed(t);
     cluster.intercept(({ to, request }) => (to === 3 && (request.kind === "preAccept" || request.kind === "commit") ? "lost" : "deliver"));
     await cluster.propose(1, set("a/1", "1"));

@@ -20,7 +20,7 @@ async function pagesOf(cluster: MemoryCluster, prefix: string, limit: number, ti
   }
 }
 
-test("a page of large values ends after a few MiB, and the next one goes on there", async (t) => {
+test("a page of large values ends after a few MiB, and the next one continues from there", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   const value = "v".repeat(fixedLimits.valueBytesMax);
   const names = Array.from({ length: 10 }, (_, i) => `large/${i}`);
@@ -30,7 +30,7 @@ test("a page of large values ends after a few MiB, and the next one goes on ther
   for (const page of pages) assert.ok(page.length > 0 && page.length * fixedLimits.valueBytesMax <= defaultLimits.pageBytesMax);
 });
 
-test("small ones are listed up to the limit, without those that are deleted", async (t) => {
+test("a page of small values is filled to the limit, and omits tombstones", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   const names = Array.from({ length: 300 }, (_, i) => `k${1_000 + i}`);
   const commands = names.map((name) => set(name, name));
@@ -42,7 +42,7 @@ test("small ones are listed up to the limit, without those that are deleted", as
   assert.deepEqual(first, { key: "k1000", value: bytes("k1000"), version: 1 });
 });
 
-test("deleted keys are passed many at a time, and a page ends among them only if they are very many or the time is short", async (t) => {
+test("skips tombstones in batches, and returns an empty page only at the scan or time limit", async (t) => {
   const cluster = await formed(t, { datacenters: 1 });
   Object.assign(cluster.limits, { listNamesMax: 300, listEmptyMs: 60_000 });
   const { store } = cluster.process(1);

@@ -22,7 +22,7 @@ function logged(self: { readonly self: number | null; readonly epoch: number } |
   return { log, said };
 }
 
-describe("a line of the log", () => {
+describe("a log line", () => {
   test("has the replica and its epoch, and the instance, epoch and peer that it is about", () => {
     const { log, said } = logged({ self: 1, epoch: 4 });
     log.info({}, "plain");
@@ -36,7 +36,7 @@ describe("a line of the log", () => {
     ]);
   });
 
-  test("has neither before the replica has an identity", () => {
+  test("has no replica or epoch before the replica has an identity", () => {
     const { log, said } = logged({ self: null, epoch: 0 });
     log.info({}, "joining");
     assert.deepEqual(said(), [{ role: "server", msg: "joining" }]);
@@ -47,7 +47,7 @@ describe("a line of the log", () => {
     assert.equal(instanceOf({ kind: "waiting", id } as Parameters<typeof instanceOf>[0]).instance, id);
   });
 
-  test("has the error, under either name", () => {
+  test("serializes an error given as error or as err", () => {
     const { log, said } = logged(null);
     log.error({ error: new TypeError("no such thing") }, "one");
     log.error({ err: new TypeError("no such thing") }, "other");
@@ -60,7 +60,7 @@ describe("a line of the log", () => {
   });
 });
 
-test("no line names an instance, an epoch or a peer by itself", () => {
+test("gets its instance, epoch and peer only through about(), in all source files", () => {
   const found = ["proposals", "server", "activities"].flatMap((folder) =>
     readdirSync(new URL(folder, root), { recursive: true })
       .map((file) => `${folder}/${file}`)

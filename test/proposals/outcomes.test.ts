@@ -135,7 +135,7 @@ describe("after a Nop", () => {
   });
 });
 
-describe("more than can be ordered", () => {
+describe("the limit on dependencies", () => {
   test("a proposal with too many conflicts is refused before anything is written", async (t) => {
     const cluster = await formed(t, { datacenters: 1 });
     cluster.limits.submitDepsMax = -1;

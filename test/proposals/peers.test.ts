@@ -43,7 +43,7 @@ describe("failure detection", () => {
     }
   });
 
-  test("an own floor counts all own instances, however many are open", async (t) => {
+  test("the oldest open instance holds back the global floor, even if the open instances span several pages", async (t) => {
     const cluster = await formed(t);
     cluster.limits.pageEntriesMax = 2;
     // Nothing of datacenter 1 can be decided, and the first of its instances holds the floor back.
@@ -129,7 +129,7 @@ describe("the storage check", () => {
     );
   });
 
-  test("and its PreAccept is not resent while the result cannot be stored", async (t) => {
+  test("a PreAccept is not resent while its result cannot be stored", async (t) => {
     const cluster = await formed(t);
     let requests = 0;
     cluster.intercept(({ from, request }) => {

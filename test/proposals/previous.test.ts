@@ -49,7 +49,7 @@ test("once a watcher requests it, every change has its previous values, whicheve
   assert.ok(there.length > 0 && there.every(({ change }) => change.previous === undefined), "no watcher requested it there");
 });
 
-test("in a cluster of an older format both are refused, and nothing is proposed, until it is upgraded", async (t) => {
+test("a cluster of format 2 refuses ifExists conditions and requests for previous values until it is upgraded", async (t) => {
   const cluster = await formed(t, { newestFormat: 2 });
   cluster.formats.newest = 3;
   await cluster.propose(1, set("a", "1"));

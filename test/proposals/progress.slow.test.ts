@@ -87,7 +87,7 @@ describe("53c: dependency chains end although the estimates of the clocks are wr
       assert.ok(slowestRoundTrips <= 8, `${slowestRoundTrips} round trips`);
     });
 
-  test("also if every client gives up before its write is overdue", async (t) => {
+  test("even if every client gives up before its write is overdue", async (t) => {
     const { executedShare } = await underLoad(t, { offsetsMs: [50, 0, -50], loadMs: 2_500, hidesOffsets: true, timeoutMs: 250 });
     assert.ok(executedShare > 0.5, `${executedShare} of the writes were executed under load`);
   });

@@ -25,7 +25,7 @@ test("the timeout grows with the size of the request", () => {
 const recover = { kind: "recover" } as unknown as PeerRequest;
 for (const [name, request, isReachable, longest] of [
   ["a recovery whose reply takes longer than usual gets more time if its receiver responds to other requests", recover, true, 160],
-  ["and none where he does not: he may be back the next moment", recover, false, 20],
+  ["a recovery gets no extra time if its receiver responds to nothing", recover, false, 20],
   [
     "a large value that takes longer than usual gets more time, too",
     { kind: "accept", value: value(1024 * 1024) } as PeerRequest,
@@ -61,7 +61,7 @@ for (const [name, request, isReachable, longest] of [
   });
 }
 
-test("after a process pause of hours it ends, and sends no request with a zero timeout", async () => {
+test("after a process pause of hours a quorum call ends, and sends no request with a zero timeout", async () => {
   const at = { ms: 0 };
   const given: number[] = [];
   const peers: Partial<Peers> = {

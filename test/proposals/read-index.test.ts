@@ -113,7 +113,7 @@ test("a sum includes every add that completed before its newest add began", asyn
   assert.equal(await cluster.read(3, "sum", 20_000), "11");
 });
 
-test("also if the newest add has left the newest page of the index before the read", async (t) => {
+test("a sum is complete if the newest add has left the newest page of the index before the read", async (t) => {
   const cluster = await formed(t);
   Object.assign(cluster.limits, { indexEntriesMax: 2, indexLatest: 1, ownerTimeoutMs: 100 });
   await executeAllBefore(cluster);
@@ -140,7 +140,7 @@ test("also if the newest add has left the newest page of the index before the re
   await Promise.all(gets);
 });
 
-test("also if the newest add is executed everywhere and has left the index before the read", async (t) => {
+test("a sum is complete if the newest add is executed everywhere and has left the index before the read", async (t) => {
   const cluster = await formed(t);
   await executeAllBefore(cluster);
   beforeTheLook(cluster, async (look) => {

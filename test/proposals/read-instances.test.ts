@@ -5,7 +5,7 @@ import { readInstances } from "../../proposals/core/read-instances.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { id } from "./store-harness.ts";
 
-test("instances are read few at a time, also behind small ones", async () => {
+test("instances are read at most 32 at a time, even if they are small", async () => {
   const ids = Array.from({ length: 400 }, (_, i) => id(1, i + 1));
   const requests: number[] = [];
   const read = async (_: string, names: readonly string[]) => {

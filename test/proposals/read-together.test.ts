@@ -29,7 +29,7 @@ test("a read after the call was made gets a call of its own: it must see what wa
   assert.deepEqual(calls, [["a"], ["a"]]);
 });
 
-test("very many names go in several calls", async () => {
+test("large concurrent reads are split into several calls", async () => {
   const { calls, read } = counted();
   const names = Array.from({ length: 90 }, (_, i) => `${i}`);
   const [some, others] = await Promise.all([read(names), read(names.map((name) => `x${name}`))]);

@@ -9,7 +9,7 @@ import type { Key, KeyState } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, formed, set } from "../support/virtual-cluster.ts";
 
-test("61a: values of other datacenters are remembered as far as they fit", async (t) => {
+test("61a: values from other datacenters are cached up to a size limit", async (t) => {
   const cluster = await formed(t);
   cluster.limits.optimisticBytesMax = 10_000;
   const requests: string[] = [];

@@ -25,7 +25,7 @@ const deaths: readonly { readonly name: string; readonly at: PeerRequest["kind"]
   { name: "when the link is decided and nobody knows", at: "updateConfig", after: 0 },
 ];
 
-describe("the driver dies", () => {
+describe("a membership change survives the death of its driver", () => {
   for (const { name, at, after } of deaths) {
     test(name, async (t) => {
       const cluster = await formed(t);
@@ -127,7 +127,7 @@ test("a voter broadcasts its own instances that the epoch's end made Nops, so it
   );
 });
 
-test("a wait for the pause ends with 503 at its time, and sooner where no quorum is left to end it", async (t) => {
+test("a write during a freeze gets 503 at its timeout, or sooner if the quorum is lost", async (t) => {
   const cluster = await formed(t);
   cluster.intercept(({ request }) => (request.kind === "closeAccept" || request.kind === "closePrepare" ? "lost" : "deliver"));
   void cluster
@@ -168,7 +168,7 @@ test("a slot far above all others, which only a faulty peer would name, does not
 
 for (const { how, ms } of [
   { how: "that cannot be reached", ms: defaultLimits.suspectMs + 1_000 },
-  { how: "of whom one has just died, which nobody has missed yet", ms: 50 },
+  { how: "of which one has just died and is not suspected yet", ms: 50 },
 ])
   test(`RECONFIGURE 3a: no epoch is closed for voters ${how}`, async (t) => {
     const cluster = await formed(t);

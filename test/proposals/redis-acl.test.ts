@@ -48,7 +48,7 @@ test("a Redis with the files of deploy/ keeps all it has acknowledged when it is
   }
 });
 
-test("its password is changed by the steps of the guide, while a store is open, and all data is there after a restart", async (t) => {
+test("the Redis password is changed by the steps of the guide, while a store is open, and all data is there after a restart", async (t) => {
   const steps = spansOf("docs/operating/members.md").filter((code) => code.startsWith("ACL "));
   assert.deepEqual(steps, ["ACL SETUSER epoxy >NEW", "ACL SAVE", "ACL SETUSER epoxy <OLD", "ACL SAVE"]);
   const { redis, url, operator } = await startDeployed(t);
@@ -68,7 +68,7 @@ test("its password is changed by the steps of the guide, while a store is open, 
   await assert.rejects(queryRedis(url, [["PING"]]), /WRONGPASS/);
 });
 
-test("every command of the log is one for which the default user is checked", async (t) => {
+test("the check of the default user covers every command in the append-only file", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const store = await openRedisStore({ url: `${redis.url}/1`, processId: "test", log, changesMax: 2 });
@@ -133,7 +133,7 @@ describe("a default user that could not replay the log", () => {
     assert.equal(await restartWith(sound), keys);
   });
 
-  test("as the guide once had it, with a user who may not check, is not voted on either", async (t) => {
+  test("is reported even if the store's user may not run ACL DRYRUN", async (t) => {
     const { url, operator } = await startDeployed(t);
     await operator("ACL", "SETUSER", "epoxy", "-acl|dryrun");
     await operator("ACL", "SETUSER", "default", "reset");
@@ -151,7 +151,7 @@ describe("a default user that could not replay the log", () => {
     assert.equal((await connections()) - before, 2);
   });
 
-  test("is no problem if the store's own user is that one, with a password and the least permissions that it needs", async (t) => {
+  test("is not reported if the store itself connects as the default user", async (t) => {
     const { redis, operator } = await startDeployed(t);
     await operator("ACL", "SETUSER", "default", "on", ">its-own", "-@admin", "+config|get");
     const store = await openRedisStore({ url: redis.url.replace("redis://", "redis://:its-own@"), processId: "test", log });

@@ -50,7 +50,7 @@ for (const [url, says] of Object.entries({
     );
   });
 
-test("a password that ends the URL's part too early is never taken for a host or database", () => {
+test("rejects a password with an unescaped /, ? or #, and says how to escape it", () => {
   for (const sign of ["/", "?", "#"])
     for (const password of [`canary${sign}1`, `12${sign}canary`, `${sign}canary`, `a@b${sign}canary`, `1${sign}canary=2`])
       for (const user of ["", "epoxy"]) {

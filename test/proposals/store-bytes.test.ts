@@ -12,13 +12,13 @@ import { put, putAll } from "./store-harness.ts";
 
 const codec = createChecksumCodec({ limits: defaultLimits, formats: defaultFormats });
 
-test("a record's bytes", () => {
+test("a record's stored encoding is stable", () => {
   const record = { value: new Uint8Array([1, 2, 255]), version: 7 };
   const bytes = codec.encode({ kind: "value", name: "v:\xffkey", tag: "twelve bytes" }, record);
   assert.equal(Buffer.from(bytes).toString("hex"), "7477656c7665206279746573e15f60d80101030102ff07");
 });
 
-test("a state's digest", async () => {
+test("the digest of a known state is stable", async () => {
   const storage = createMemoryDisk();
   const store = openMemoryStore({ disk: storage, processId: "p" });
   await store.transact(putAll(put("\xffkey", "before", 6), put("gone", "soon", 1)));
@@ -34,7 +34,7 @@ test("the checksum of a record of any length is zlib's CRC-32 of its name and bo
   }
 });
 
-test("the fingerprint of a request, which its idempotency record keeps", () => {
+test("the request fingerprint in idempotency records is stable", () => {
   const key = (text: string) => text as Key;
   const fingerprint = fingerprintOf([
     { kind: "set", key: key("\xffkey"), value: new Uint8Array([1, 255]) },

@@ -14,7 +14,7 @@ const entry = (confirmed: boolean, bytes = 1): CacheEntry => {
   return { tag: null, record: null, bytes, confirmed, builtOn: null, hash: null, generation: 0 };
 };
 
-test("the cache keeps to its bound, keeps what is used, and never drops what is not confirmed", () => {
+test("the cache stays within its entry limit, and evicts neither recently used nor unconfirmed entries", () => {
   const cache = createCache({ entriesMax: 10, bytesMax: 1000 });
   const waiting = entry(false);
   cache.set("value", "waiting", waiting);
@@ -77,7 +77,7 @@ test("a transaction that lost a race loads again only what another process has c
   assert.ok(lostRaces > 0 && loads <= 101 + 2 * lostRaces, `${loads} loads, ${lostRaces} races`);
 });
 
-test("nothing is built on a transaction that was itself built on one that lost a race", async () => {
+test("a new transaction does not read the writes of one that depends on the loser of a race", async () => {
   const storage = createMemoryDisk();
   const latency = () => virtualClock.sleep(10);
   const [store, other] = [
@@ -120,7 +120,7 @@ test("a pruned record leaves the cache, unless it was written again meanwhile", 
   assert.deepEqual(await store.readCached("instance", [pruned.id, rewritten.id]), [null, rewritten.record]);
 });
 
-test("the cache keeps to its bytes", () => {
+test("the cache stays within its byte limit", () => {
   const cache = createCache({ entriesMax: 1000, bytesMax: 1000 });
   for (let i = 0; i < 100; i++) cache.set("value", `${i}`, entry(true, 100));
   assert.ok(cache.count() <= 11, `${cache.count()}`);
@@ -150,6 +150,6 @@ test("members of the open set sort as ids do", () => {
   assert.deepEqual(ids.map(openMember).toSorted(), ids.map(openMember));
 });
 
-test("the end of a prefix", () => {
+test("afterPrefix returns the exclusive upper bound of a prefix, or null if there is none", () => {
   assert.deepEqual(["a", "a\xff", "\xff", ""].map(afterPrefix), ["b", "b", null, null]);
 });

@@ -5,7 +5,7 @@ import type { Change, Key, KeyState, LeaseId, Write } from "../../protocol/types
 import { type CheckFn, id, instance, progress, put, putAll } from "./store-harness.ts";
 
 export function derivedTests(check: CheckFn): void {
-  check("open instances: those with a record above the executed prefix, in order of their ids", async ({ open }) => {
+  check("lists the instances above the executed prefix in id order", async ({ open }) => {
     const store = await open();
     await store.transact(putAll(instance(2, 1), instance(1, 300), instance(1, 2), instance(8191, 2 ** 40 - 1)));
     await store.transact(putAll(instance(1, 2), instance(1, 1)));
@@ -27,7 +27,7 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual(await store.openInstances(null, 10), [id(1, 300), id(8191, 2 ** 40 - 1)], "an update does not open it again");
   });
 
-  check("names of replicated records, in pages of a prefix", async ({ open }) => {
+  check("lists the names of replicated records by prefix, in pages", async ({ open }) => {
     const store = await open();
     await store.transact(putAll(put("b", "1", 1), put("a", "1", 1), put("a\xff", "1", 1), put("", "1", 1)));
     await store.transact(putAll({ kind: "bucket", id: "5.7", record: { closed: true } }));
@@ -41,7 +41,7 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual(await store.stateNames({ prefix: "kb", after: null, limit: 10 }), ["kb"], "a deleted key keeps its version");
   });
 
-  check("the stream of changes: in order, in pages, and null for what is no longer kept", async ({ open }) => {
+  check("returns changes in order and in pages, and null for a position that is not retained", async ({ open }) => {
     const store = await open({ changesMax: 5 });
     assert.equal(await store.lastChange(), "0-0");
     assert.deepEqual(await store.changes("", 10), { changes: [] });
@@ -107,7 +107,7 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual(await kept(), { first: 102, last: 102 });
   });
 
-  check("the digest depends on the state alone, not on the way to it", async ({ open }) => {
+  check("the digest depends on the state alone, not on its history", async ({ open }) => {
     const store = await open();
     const digests: bigint[] = [await store.digest()];
     const step = async (...writes: Write[]) => {
@@ -141,7 +141,7 @@ export function scanTests(check: CheckFn): void {
   });
   const all = { after: null, limit: 10 };
 
-  check("ids of one kind, by prefix and in pages", async ({ open }) => {
+  check("lists the ids of one kind, by prefix and in pages", async ({ open }) => {
     const store = await open();
     await store.transact(putAll(put("", "1", 1), put("a", "1", 1), put("a\xff", "1", 1), put("b", null, 2)));
     await store.transact(putAll({ kind: "bucket", id: "5.7", record: { closed: true } }));
@@ -152,7 +152,7 @@ export function scanTests(check: CheckFn): void {
     assert.deepEqual([await store.recordIds("bucket", all), await store.recordIds("lease", all)], [["5.7"], []]);
   });
 
-  check("the keys of a lease, and the leases of keys", async ({ open }) => {
+  check("lists the keys of a lease, and the leases of keys", async ({ open }) => {
     const store = await open();
     await store.transact(putAll(leased("k2", a), leased("k1", a), leased("\xff", a), leased("k3", b), leased("k4", c)));
     assert.deepEqual(await store.leaseKeys(a, all), ["k1", "k2", "\xff"]);

@@ -40,7 +40,7 @@ function transactionTests(check: CheckFn): void {
     assert.deepEqual([text(a?.value), text(b?.value), c], ["1", "2", null]);
   });
 
-  check("a look at deleted keys has the largest of them, and no large value", async ({ open }) => {
+  check("readShort returns the largest possible tombstone, and skips large values", async ({ open }) => {
     const store = await open();
     const [version, note] = [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
     const deleted = { value: null, version, note };
@@ -52,7 +52,7 @@ function transactionTests(check: CheckFn): void {
     assert.deepEqual(await store.readShort("value", []), []);
   });
 
-  check("a step that throws writes nothing, and its error comes out", async ({ open }) => {
+  check("a step that throws writes nothing, and its error is propagated", async ({ open }) => {
     const store = await open();
     const failing = store.transact((tx) => {
       tx.put(put("a", "1", 1));
@@ -85,7 +85,7 @@ function transactionTests(check: CheckFn): void {
     assert.equal(store.stats().lostRaces, 0);
   });
 
-  check("a cache smaller than what a step reads does no harm", async ({ open }) => {
+  check("a step may read more records than the cache holds", async ({ open }) => {
     const store = await open({ cacheEntriesMax: 4 });
     const keys = Array.from({ length: 50 }, (_, i) => `k${i}`);
     await store.transact(putAll(...keys.map((key) => put(key, key, 1))));
@@ -103,7 +103,7 @@ function transactionTests(check: CheckFn): void {
     );
   });
 
-  check("records needed are loaded together", async ({ open }) => {
+  check("need() loads all its records before a single rerun", async ({ open }) => {
     const [writer, store] = [await open(), await open()];
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
     await writer.transact(putAll(...keys.map((key) => put(key, key, 1))));
@@ -116,7 +116,7 @@ function transactionTests(check: CheckFn): void {
     assert.equal(runs, 2);
   });
 
-  check("records looked at are at hand, and new ones are still taken for new", async ({ open }) => {
+  check("readCached fills the cache without resetting the miss predictor", async ({ open }) => {
     const [writer, store] = [await open(), await open()];
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
     await writer.transact(putAll(...keys.map((key) => put(key, key, 1))));
@@ -192,7 +192,7 @@ function transactionTests(check: CheckFn): void {
     },
   );
 
-  check("after close nothing is taken any more", async ({ open }) => {
+  check("close finishes pending transactions, and rejects new ones", async ({ open }) => {
     const store = await open();
     const last = store.transact(increment("n"));
     await store.close();
@@ -210,7 +210,7 @@ function processTests(check: CheckFn): void {
     assert.equal(one.stats().lostRaces, 1);
   });
 
-  check("reading alone is checked too: what another process wrote is seen", async ({ open }) => {
+  check("a read-only transaction is validated, and sees another process's writes", async ({ open }) => {
     const [one, other] = [await open(), await open()];
     await one.transact(putAll(put("a", "old", 1)));
     await other.transact((tx) => {
@@ -243,7 +243,7 @@ function processTests(check: CheckFn): void {
     await assert.rejects(one.transact(increment("damaged")), CorruptRecord);
   });
 
-  check("two processes fight for one key: every increment counts once", async ({ open }) => {
+  check("concurrent increments of one key by two processes each count once", async ({ open }) => {
     const stores = [await open(), await open()];
     const each = 200;
     const runs = stores.map(async (store) => {
@@ -262,7 +262,7 @@ function processTests(check: CheckFn): void {
     assert.equal(text((await (stores[0] as TransactionalStore).read("value", ["n"]))[0]?.value), `${2 * each}`);
   });
 
-  check("a process that writes a record without pause lets another one in", async ({ open }) => {
+  check("a process that writes a record continuously does not starve another one", async ({ open }) => {
     const [busy, other] = [await open(), await open()];
     let isOver = false;
     let steps = 0;
@@ -280,7 +280,7 @@ function processTests(check: CheckFn): void {
     assert.ok(steps < 100_000, "the other one had to wait for the end");
   });
 
-  check("moves between accounts keep the sum, and no step concludes anything from a mixture", async ({ open }) => {
+  check("concurrent transfers preserve the total, and no step's outcome rests on an inconsistent read", async ({ open }) => {
     const stores = [await open(), await open(), await open()];
     const accounts = ["a", "b", "c", "d"];
     const [first] = stores as [TransactionalStore];

@@ -5,7 +5,7 @@ import type { Transaction } from "../../proposals/ports.ts";
 import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
 import type { Epoch, Slot } from "../../protocol/types.ts";
 
-test("it goes with the next batch, before what may build on it, and alone only after its time", async () => {
+test("a deferred transaction is sent first in the next batch, or alone after mayWaitMs", async () => {
   const timers: (() => void)[] = [];
   const store = openMemoryStore({ disk: createMemoryDisk(), processId: "a", later: (_, run) => void timers.push(run) });
   const countOn = (tx: Transaction): number => {

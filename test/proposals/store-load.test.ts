@@ -7,7 +7,7 @@ import { createCache } from "../../proposals/store/cache.ts";
 import { createLoader } from "../../proposals/store/load.ts";
 import type { RecordCodec } from "../../proposals/store/record-codec.ts";
 
-test("many are fetched in sequential commands, with few values in each", async () => {
+test("loads many records in sequential commands of bounded size", async () => {
   const requests: number[] = [];
   let inFlight = 0;
   const backend = {

@@ -49,7 +49,7 @@ test("a corrupt change cannot be skipped silently, and hides none before or afte
   assert.deepEqual(await positions("0-3"), ["0-4"]);
 });
 
-test("transactions that load many values go on a few at a time", async () => {
+test("transactions that load many values run a few at a time", async () => {
   const storage = createMemoryDisk();
   const keys = Array.from({ length: 512 }, (_, i) => `k${i}`);
   const writes = keys.map((key) => put(key, "x", 1));
@@ -87,7 +87,7 @@ describe("memory store: faults", () => {
     assert.equal(storage.counter, 2);
   });
 
-  test("in doubt: reported as such, whether it happened or not, and the next transaction sees the truth", async () => {
+  test("an unknown outcome throws StoreInDoubt, and the next transaction sees what was stored", async () => {
     const storage = createMemoryDisk();
     const store = openMemoryStore({ disk: storage, processId: "p", outcome: outcomes("doubtDone", "doubtNotDone") });
     await assert.rejects(store.transact(increment("n")), StoreInDoubt);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createMissPredictor } from "../../proposals/store/miss-predictor.ts";
 
-test("a kind is likely absent after many that were, until one was not", () => {
+test("predicts a miss after 32 consecutive misses of a kind, until the next hit", () => {
   const absences = createMissPredictor();
   for (let i = 0; i < 32; i++) {
     assert.equal(absences.predictsMiss("value"), false);
@@ -15,7 +15,7 @@ test("a kind is likely absent after many that were, until one was not", () => {
   assert.equal(absences.predictsMiss("value"), false);
 });
 
-test("records of which there are few are always fetched", () => {
+test("never predicts a miss for the replica record", () => {
   const absences = createMissPredictor();
   for (let i = 0; i < 100; i++) absences.observe("replica", false);
   assert.equal(absences.predictsMiss("replica"), false);

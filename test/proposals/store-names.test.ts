@@ -103,7 +103,7 @@ test("names after an empty leaf are listed", async (t) => {
   assert.equal((await store.stateNames({ prefix: "k", after: null, limit: 1_000 })).length, 397);
 });
 
-test("names wait until they are a share of those in leaves, and each step continues where the last one ended", async (t) => {
+test("names move into leaves once their share reaches a threshold, and each step resumes after the last", async (t) => {
   const { redis, open } = await start(t);
   const store = await open("a");
   const client = new Redis(redis.url);

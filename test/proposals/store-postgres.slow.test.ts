@@ -46,7 +46,7 @@ describe("postgres store: tables", () => {
     assert.deepEqual(await store.tombstones?.keys({ after: null, limit: 1000 }), keys.filter((_, i) => i % 2 === 1).sort());
   });
 
-  test("the checks of keys that are prefixes of each other hold", async (t) => {
+  test("keys that are prefixes of each other cause no false conflicts", async (t) => {
     const store = await harnessFor(t).open();
     const keys = ["a", "a\0", "a\xff", "aa", "a\0\0"];
     for (const version of [1, 2, 3]) await store.transact(putAll(...keys.map((key) => put(key, "v", version))));

@@ -38,7 +38,7 @@ async function start(t: TestContext) {
   return { first, second, rollBack };
 }
 
-test("a process notices that its own write is missing, although the counter is level again", async (t) => {
+test("a process notices that its own write is missing, although the counter has caught up again", async (t) => {
   const { first, second, rollBack } = await start(t);
   first.wire.refuses = true;
   await rollBack();

@@ -282,7 +282,7 @@ describe("redis store: kill -9", () => {
 });
 
 describe("redis store: required settings", () => {
-  test("a durable one has no problems; each other one is named with its fix", async () => {
+  test("a durable Redis passes, and each unsafe setting is reported with its fix", async () => {
     const bench = await startBench();
     try {
       const store = await bench.open();

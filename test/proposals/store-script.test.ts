@@ -139,7 +139,7 @@ for (const format of [1, 4])
     assert.equal(`${await stored(SETS.changesKept)}`, `${storage.changes.length} ${storage.changesBytes}`);
   });
 
-test("a record that should be absent and is large is not read to find out", async (t) => {
+test("checking that a record is absent does not load its value", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   const { sender, close } = await openProcess(redis.url, createMemoryDisk(), "a");

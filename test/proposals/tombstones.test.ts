@@ -35,7 +35,7 @@ describe("instances", () => {
 });
 
 describe("index entries", () => {
-  test("go as soon as every member has executed their instances; the records stay for later requests", async (t) => {
+  test("are pruned as soon as every member has executed their instances; the records stay for later requests", async (t) => {
     const cluster = await formed(t);
     for (let i = 0; i < 30; i++) await cluster.propose(1 + (i % 3), set(`k${i}`, `${i}`));
     await until("all is dropped everywhere", () => [1, 2, 3].every((datacenter) => kept(cluster, datacenter, "x:k").length === 0));
@@ -68,7 +68,7 @@ describe("a voter that was removed", () => {
     assert.equal(await codeOf(cluster.replica(1).changeVoters([1, 2, 3] as never, { timeoutMs: 5_000 })), "badRequest");
   });
 
-  test("votes no more either where it was removed while the next voters were waited for", async (t) => {
+  test("is not made a voter by a change that was already waiting for it", async (t) => {
     const cluster = await formed(t, { datacenters: 4, voters: 3 });
     const learner = await cluster.join(4);
     // The next voters are waited for twice as long.

@@ -52,8 +52,16 @@ async function withBadCertificate(t: TestContext): Promise<string> {
 }
 
 const causes: readonly { readonly name: string; readonly address: (t: TestContext) => Promise<string>; readonly says: RegExp }[] = [
-  { name: "nothing listens there", address: async () => `http://127.0.0.1:${await freePort()}`, says: /connection refused: nothing/ },
-  { name: "its certificate is not valid", address: withBadCertificate, says: /CA of its certificate is not trusted here/ },
+  {
+    name: "the log says that a peer refuses connections",
+    address: async () => `http://127.0.0.1:${await freePort()}`,
+    says: /connection refused: nothing/,
+  },
+  {
+    name: "the log says that a peer's certificate is not trusted",
+    address: withBadCertificate,
+    says: /CA of its certificate is not trusted here/,
+  },
 ];
 for (const { name, address, says } of causes)
   test(name, async (t) => {

@@ -83,25 +83,25 @@ const two = (settled: Settled) => [one, link(2, [1, 2, 3], settled)];
 
 describe("which replicas may vote", () => {
   const cases: readonly { name: string; situation: Situation; inEpoch?: number; value?: Value; expected: Record<Kind, string> }[] = [
-    { name: "a voter in its epoch", situation: {}, expected: open },
+    { name: "a voter votes in its own epoch", situation: {}, expected: open },
     {
-      name: "step 2: below the global floor",
+      name: "step 2: an instance below the global floor is reported as settled",
       situation: { writes: [progress(at(1, 9), at(1, 3))] },
       expected: every("settled", { commit: "ok" }),
     },
     {
-      name: "step 2: in any epoch",
+      name: "step 2: an instance below the global floor is settled in any epoch",
       situation: { writes: [progress(at(1, 9), at(1, 3))] },
       inEpoch: 7,
       expected: every("settled", { commit: "ok" }),
     },
     {
-      name: "step 3: an earlier epoch, committed",
+      name: "step 3: a request of an earlier epoch gets the committed value",
       situation: { links: two(listed(x)), state: { epoch: epoch(2) }, writes: [done] },
       expected: every("committed", { commit: "ok" }),
     },
     {
-      name: "step 3: committed in a later epoch than that of the request",
+      name: "step 3: replies staleEpoch if the instance was committed in a later epoch than the request's",
       situation: {
         links: two(listed(id(1, 2))),
         state: { epoch: epoch(2) },
@@ -115,74 +115,74 @@ describe("which replicas may vote", () => {
       expected: every("frozen", { commit: "ok" }),
     },
     {
-      name: "step 3: an earlier epoch, in K, not here",
+      name: "step 3: replies staleEpoch for an unknown instance in K of an earlier epoch",
       situation: { links: two(listed(x)), state: { epoch: epoch(2) } },
       expected: every("staleEpoch"),
     },
     {
-      name: "step 3: an earlier epoch, outside K: known to be of it",
+      name: "step 3: a known instance of an earlier epoch outside K is a committed Nop",
       situation: { links: two(listed(id(1, 2))), state: { epoch: epoch(2) }, writes: [put(x, { phase: "preaccepted" })] },
       value: "nop",
       expected: every("committed nop", { preAccept: "staleEpoch" }),
     },
     {
-      name: "step 3: outside K, and only promised to a recovery: that shows no epoch",
+      name: "step 3: replies staleEpoch outside K if the record has only a promise, which proves no epoch",
       situation: { links: two(listed(id(1, 2))), state: { epoch: epoch(2) }, writes: [put(x, { phase: "initial", ballot: ballot(1, 3) })] },
       value: "nop",
       expected: every("staleEpoch", { commit: "ok written" }),
     },
     {
-      name: "step 3: outside K, below its boundary",
+      name: "step 3: an instance outside K and below its boundary is a committed Nop",
       situation: { links: two(listed(id(1, 2), id(1, 4))), state: { epoch: epoch(2) } },
       value: "nop",
       expected: every("committed nop", { preAccept: "staleEpoch" }),
     },
     {
-      name: "step 3: above the boundary: perhaps an instance of the epoch after",
+      name: "step 3: replies staleEpoch above the boundary, where the instance may belong to the next epoch",
       situation: { links: two(listed(id(1, 2))), state: { epoch: epoch(2) } },
       value: "nop",
       expected: every("staleEpoch", { commit: "ok written" }),
     },
     {
-      name: "step 3: outside K of the request's epoch, in K of a later one",
+      name: "step 3: replies staleEpoch for an instance that only a later epoch's K has",
       situation: { links: [...two(listed(id(1, 2))), link(3, [1, 2, 3], { frontier: at(1, 5), listed: [] })], state: { epoch: epoch(3) } },
       value: "nop",
       expected: every("staleEpoch", { commit: "ok written" }),
     },
-    { name: "step 4: a later epoch", situation: {}, inEpoch: 2, expected: every("notVoting") },
+    { name: "step 4: does not vote in a later epoch", situation: {}, inEpoch: 2, expected: every("notVoting") },
     {
-      name: "step 4: a later epoch, though committed here",
+      name: "step 4: does not vote in a later epoch, even on a committed instance",
       situation: { writes: [done] },
       inEpoch: 2,
       expected: every("notVoting", { commit: "ok" }),
     },
-    { name: "step 5: no voter", situation: { self: 4 }, expected: every("notVoting") },
+    { name: "step 5: a non-voter does not vote", situation: { self: 4 }, expected: every("notVoting") },
     {
-      name: "step 5: a learner that has activated nothing",
+      name: "step 5: a learner that has activated nothing does not vote",
       situation: { self: 4, state: { epoch: epoch(0) } },
       expected: every("notVoting"),
     },
     {
-      name: "step 6: of K before, not here: no vote",
+      name: "step 6: does not vote on an unknown instance in the previous K",
       situation: { links: two(listed(x)), state: { epoch: epoch(2) } },
       inEpoch: 2,
       expected: every("notVoting"),
     },
     {
-      name: "step 6: of K before, executed in a snapshot",
+      name: "step 6: does not vote on an instance in the previous K that its snapshot covers",
       situation: { links: two(listed(x)), state: { epoch: epoch(2) }, writes: [progress(at(1, 3))] },
       inEpoch: 2,
       expected: every("notVoting", { commit: "ok" }),
     },
     {
-      name: "step 6: below the boundary, outside K",
+      name: "step 6: an instance below the previous boundary and outside K is a committed Nop",
       situation: { links: two(listed(id(1, 4))), state: { epoch: epoch(2) } },
       inEpoch: 2,
       value: "nop",
       expected: every("committed nop"),
     },
     {
-      name: "step 6: left behind undecided above the boundary: as absent",
+      name: "step 6: an undecided record of an earlier epoch above the boundary counts as absent",
       situation: {
         links: two(listed(id(1, 2))),
         state: { epoch: epoch(2) },
@@ -201,17 +201,17 @@ describe("which replicas may vote", () => {
       expected: open,
     },
     {
-      name: "step 7: frozen, Rep not fixed",
+      name: "step 7: a frozen voter does not vote before Rep is fixed",
       situation: { state: { frozen: true } },
       expected: { ...open, preAccept: "frozen", accept: "frozen", recover: "frozen", validate: "frozen" },
     },
     {
-      name: "step 7: frozen, in Rep",
+      name: "step 7: a frozen voter refuses only PreAccept for an instance in Rep",
       situation: { state: { frozen: true, reported: listed(x) } },
       expected: { ...open, preAccept: "frozen" },
     },
     {
-      name: "step 7: frozen, not in Rep",
+      name: "step 7: a frozen voter does not vote on an instance outside Rep",
       situation: { state: { frozen: true, reported: listed(id(2, 2)) } },
       expected: { ...open, preAccept: "frozen", accept: "frozen", recover: "frozen", validate: "frozen" },
     },
@@ -222,18 +222,18 @@ describe("which replicas may vote", () => {
       expected: { ...open, preAccept: "frozen", recover: "frozen", validate: "frozen" },
     },
     {
-      name: "step 7: closed, in K though not in Rep",
+      name: "step 7: after the close, only PreAccept is refused for an instance in K but not in Rep",
       situation: { links: two(listed(x)), state: { frozen: true, reported: listed() } },
       expected: { ...open, preAccept: "frozen" },
     },
     {
-      name: "steps 6 and 7: closed, in Rep but not in K",
+      name: "steps 6 and 7: after the close, an instance in Rep but not in K is a committed Nop",
       situation: { links: two(listed(id(1, 2))), state: { reported: listed(x) }, writes: [put(x, { phase: "preaccepted" })] },
       value: "nop",
       expected: every("committed nop", { preAccept: "frozen" }),
     },
     {
-      name: "step 7: closed, above the boundary of K: perhaps an instance of the epoch after",
+      name: "step 7: after the close, replies frozen above the boundary of K, where the instance may belong to the next epoch",
       situation: { links: two(listed(id(1, 2))) },
       value: "nop",
       expected: every("frozen", { commit: "ok written", waiting: "ok" }),
@@ -243,7 +243,7 @@ describe("which replicas may vote", () => {
     test(name, () => assert.deepEqual(replies(situation, inEpoch, x, value), expected));
   }
 
-  test("a replica without identity", () => {
+  test("a replica without identity replies notVoting and writes nothing", () => {
     for (const request of Object.values(requests(1))) {
       assert.deepEqual(stepAcceptor(testView(), request, limits), {
         reply: { kind: "notVoting", epoch: 0, status: "joining" },
@@ -263,7 +263,7 @@ describe("which replicas may vote", () => {
     assert.throws(() => stepAcceptor(view, requests(1).commit, limits), Contradiction);
   });
 
-  test("steps 5 and 7: requests that begin something new", () => {
+  test("steps 5 and 7: only an unfrozen voter takes submits and ReadIndex requests", () => {
     const begins = (situation: Situation) => {
       const view = replica(situation);
       return [
@@ -303,7 +303,7 @@ describe("which replicas may vote", () => {
     assert.equal(start({ state: { frozen: true, reported: listed(x) } }).kind, "started");
   });
 
-  test("R7 of RECONFIGURE: epochs order, so ids of another one are no conflicts of Validate and no dependencies", () => {
+  test("R7 of RECONFIGURE: Validate ignores instances of other epochs, and PreAccept those of earlier ones", () => {
     const [earlier, later] = [id(2, 1), id(2, 5)];
     const writes = [
       put(earlier, { phase: "committed", value: payload(2), deps: deps() }),
@@ -325,7 +325,7 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
   const w = id(1, 1);
   const a = id(2, 1);
 
-  test("writers and adders in whatever phase, no readers, no committed Nops", () => {
+  test("include writes and adds in any phase, but not reads or committed Nops", () => {
     const writes = [
       index([w, "write"], [id(1, 2), "read"], [id(1, 4), "write"], [a, "add"]),
       put(w, { phase: "preaccepted" }),
@@ -362,12 +362,12 @@ describe("steps 58 and 59: the ids that a read waits for", () => {
     assert.deepEqual(steps, ["announced 1.1, 2.1", "1.1", "2.1"]);
   });
 
-  test("nothing below the global floor", () => {
+  test("include nothing below the global floor", () => {
     const writes = [index([w, "write"], [a, "add"]), put(w, {}), progress(at(2, 1), at(2, 1))];
     assert.deepEqual(named(writes), { kind: "readIndexOk", ids: [w], hasAdders: false, globalFloor: at(2, 1) });
   });
 
-  test("only in the reader's epoch", () => {
+  test("are returned only in the reader's epoch", () => {
     assert.equal(named([], 2).kind, "notVoting");
     const view = replica({ links: two(listed()), state: { epoch: epoch(2) } });
     assert.equal(readIndex(view, epoch(1), [footprint]).reply.kind, "staleEpoch");

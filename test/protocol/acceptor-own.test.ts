@@ -38,7 +38,7 @@ describe("the owner's own steps", () => {
   const fresh = (...more: readonly Write[]) => testView([...voterRecords(self, [link(1, [1, 2, 3])]), ...more]);
   const mine = (changes: Partial<InstanceRecord>): Write => putInstance({ ...blankInstance(epoch(1), own), ...preaccepted, ...changes });
 
-  test("step 9: only a fresh slot", () => {
+  test("step 9: submit takes only an unused slot", () => {
     const taken: readonly Write[][] = [
       [mine({})],
       [mine({ phase: "initial", ballot: ballot(1, 2) })],
@@ -88,7 +88,7 @@ describe("the owner's own steps", () => {
     assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [{ id: own, access: "write" }]);
   });
 
-  test("step 19: bal 0 and preaccepted, every time", () => {
+  test("step 19: a fast commit requires a preaccepted instance at ballot 0", () => {
     const cases: readonly Partial<InstanceRecord>[] = [
       { ballot: ballot(1, 2) },
       { phase: "accepted" },
@@ -105,7 +105,7 @@ describe("the owner's own steps", () => {
     assert.deepEqual(fastCommit(view, { id: own }, limits), { reply, writes: [] });
   });
 
-  test("step 20: the same guards, and the fast path is closed", () => {
+  test("step 20: the owner accepts one value at ballot 0, which closes the fast path", () => {
     for (const changes of [{ ballot: ballot(1, 2) }, { phase: "initial" }, { phase: "committed" }] as const) {
       assert.deepEqual(selfAccept(fresh(mine(changes)), { id: own, deps: deps() }), { reply: { kind: "lost" }, writes: [] });
     }
@@ -116,7 +116,7 @@ describe("the owner's own steps", () => {
     assert.deepEqual(selfAccept(view, { id: own, deps: deps(x) }), { reply: { kind: "lost" }, writes: [] }, "one value for one ballot");
   });
 
-  test("step 25: the path is known once, the value never changes", () => {
+  test("step 25: a commit records its path once, and its value never changes", () => {
     const view = fresh(mine({ phase: "committed" }));
     const input = { id: own, epoch: epoch(1), value: payload(1), deps: deps(y) };
     view.run(ownCommit(view, { ...input, path: "slow" }, limits));
@@ -125,7 +125,7 @@ describe("the owner's own steps", () => {
     assert.throws(() => ownCommit(view, { ...input, value: "nop", path: "recovered" }, limits), InvariantViolation);
   });
 
-  test("step 28: a ballot of its own, above all it saw, never the same again", () => {
+  test("step 28: each recovery takes a new ballot of its own, above those that it has seen", () => {
     const view = fresh(putInstance(record({ ballot: ballot(4, 2) })));
     const start = (above: ReturnType<typeof ballot> | null) => view.run(startRecovery(view, { id: x, self: 3 as never, above }));
     assert.deepEqual(start(null), { kind: "started", ballot: ballot(5, 3), epoch: 1 });

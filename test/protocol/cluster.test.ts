@@ -55,15 +55,15 @@ describe("the chain", () => {
       more: [third, first, second],
       expected: [first, second, third],
     },
-    { name: "nothing new is nothing new", known: [first, second], more: [first], expected: [first, second] },
-    { name: "a gap is not taken (N9)", known: [first], more: [third], expected: "bad" },
+    { name: "a known link leaves the chain unchanged", known: [first, second], more: [first], expected: [first, second] },
+    { name: "a gap is rejected (N09)", known: [first], more: [third], expected: "bad" },
     { name: "a chain does not begin in the middle", known: [], more: [second], expected: "bad" },
-    { name: "two configurations of one epoch are a fork (N6)", known: [first, second], more: [rival], expected: "fork" },
-    { name: "also within one message", known: [first], more: [second, rival], expected: "fork" },
-    { name: "a link of another chain is not taken", known: [first, rival], more: [third], expected: "bad" },
-    { name: "a changed link does not have its hash", known: [first], more: [{ ...second, voters: ids(1) }], expected: "bad" },
-    { name: "voters stand in order, once each", known: [first], more: [rehash({ ...second, voters: ids(2, 1) })], expected: "bad" },
-    { name: "an epoch has voters", known: [first], more: [rehash({ ...second, voters: [] })], expected: "bad" },
+    { name: "two configurations of one epoch are a fork (N06)", known: [first, second], more: [rival], expected: "fork" },
+    { name: "a fork within one message is detected", known: [first], more: [second, rival], expected: "fork" },
+    { name: "a link of another chain is rejected", known: [first, rival], more: [third], expected: "bad" },
+    { name: "a link that does not match its hash is rejected", known: [first], more: [{ ...second, voters: ids(1) }], expected: "bad" },
+    { name: "a link with unsorted voters is rejected", known: [first], more: [rehash({ ...second, voters: ids(2, 1) })], expected: "bad" },
+    { name: "a link without voters is rejected", known: [first], more: [rehash({ ...second, voters: [] })], expected: "bad" },
     { name: "K never shrinks", known: [first, second], more: [rehash({ ...third, settled: settled([[1, 5]]) })], expected: "bad" },
   ];
   for (const { name, known, more, expected } of cases) {
@@ -104,7 +104,14 @@ describe("the status that a replica reports", () => {
     { name: "a learner is learning", self: 5, at: 3, links, members: null, status: "learning" },
     { name: "a voter that was taken out is learning while it is a member", self: 1, at: 3, links, members: noMembers, status: "learning" },
     { name: "a removed one that votes no longer is removed", self: 1, at: 2, links, members: gone, status: "removed" },
-    { name: "as long as the newest link counts on it, it is not", self: 1, at: 2, links: [first, second], members: gone, status: "active" },
+    {
+      name: "a removed member is active while it votes in the newest link",
+      self: 1,
+      at: 2,
+      links: [first, second],
+      members: gone,
+      status: "active",
+    },
   ] as const;
   for (const { name, self, at, links: known, members, status } of cases) {
     test(name, () => {
@@ -134,13 +141,13 @@ describe("freeze and report (R3)", () => {
 
   const refusals = [
     {
-      name: "a closed epoch is stale: here is the chain after it",
+      name: "a freeze of a closed epoch gets staleEpoch with the later links",
       writes: [replica(1, 1), chain(first, second, third)],
       at: 1,
       reply: { kind: "staleEpoch", links: [second, third] },
     },
     {
-      name: "who does not vote does not freeze",
+      name: "a non-voter does not freeze",
       writes: [replica(9, 2), chain(first, second)],
       at: 2,
       reply: { kind: "notVoting", epoch: 2, status: "learning" },
@@ -183,7 +190,7 @@ describe("learning links (R7, R8)", () => {
     assert.deepEqual(learnLinks(view, [second], hash, defaultFormats), { reply: { learned: false }, writes: [] });
   });
 
-  test("without identity the chain is learned all the same", () => {
+  test("a replica without an identity learns the chain", () => {
     const view = testView();
     assert.deepEqual(view.run(learnLinks(view, [first, second], hash, defaultFormats)), { learned: true });
     assert.deepEqual(view.get("chain", ""), { links: [first, second] });

@@ -61,8 +61,8 @@ describe("how commands touch their keys", () => {
     { name: "a set inside a txn is a write", commands: [txnSet], access: "write" },
     { name: "an add inside a txn depends on its checks: a write", commands: [txnAdd], access: "write" },
     { name: "a batch that reads and adds conflicts with readers and adders: a write", commands: [get, add], access: "write" },
-    { name: "the same the other way round", commands: [add, get], access: "write" },
-    { name: "a write stays one", commands: [set, get, add], access: "write" },
+    { name: "a batch that adds and then reads is a write", commands: [add, get], access: "write" },
+    { name: "a set followed by a get and an add is a write", commands: [set, get, add], access: "write" },
   ];
   for (const { name, commands, access } of cases) {
     test(name, () => assert.deepEqual([...footprints(payload(entry(commands)))], [[keyFootprint(key("k")), access]]));

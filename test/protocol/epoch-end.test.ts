@@ -25,19 +25,19 @@ describe("10a: what a joining replica that holds `a` concludes from the old vote
   const open: DigestComparison = { kind: "open" };
   const differs = (...from: number[]): DigestComparison => ({ kind: "differs", from: from.map(id) });
   const cases: { voters: number; digests: readonly (string | null)[]; last?: boolean; expect: DigestComparison; name: string }[] = [
-    { name: "nobody yet", voters: 3, digests: [], expect: open },
+    { name: "waits while no voter has responded", voters: 3, digests: [], expect: open },
     { name: "one match of three is too few to decide", voters: 3, digests: [a], expect: open },
-    { name: "a slow quorum alike", voters: 3, digests: [a, a], expect: same },
-    { name: "a slow quorum alike, and one that is not", voters: 3, digests: [b, a, a], expect: same },
-    { name: "a slow quorum has something else", voters: 3, digests: [b, b], expect: differs(1, 2) },
-    { name: "one alike does not outweigh a slow quorum", voters: 3, digests: [a, b, b], expect: differs(2, 3) },
-    { name: "they differ among themselves, and one may still respond", voters: 3, digests: [a, b], expect: open },
-    { name: "they differ among themselves, and none is left to respond", voters: 2, digests: [a, b], expect: same },
-    { name: "one matches, and the others will not respond any more", voters: 3, digests: [a], last: true, expect: same },
-    { name: "one differs, and the others will not respond any more", voters: 3, digests: [b], last: true, expect: differs(1) },
-    { name: "none can respond: all are of an older build", voters: 3, digests: [null, null, null], expect: { kind: "unknown" } },
-    { name: "none is reachable any more", voters: 3, digests: [], last: true, expect: { kind: "unknown" } },
-    { name: "an old voter alone", voters: 1, digests: [b], expect: differs(1) },
+    { name: "agrees if a slow quorum matches", voters: 3, digests: [a, a], expect: same },
+    { name: "agrees if a slow quorum matches, although one voter differs", voters: 3, digests: [b, a, a], expect: same },
+    { name: "differs if a slow quorum has another digest", voters: 3, digests: [b, b], expect: differs(1, 2) },
+    { name: "one match does not outweigh a slow quorum", voters: 3, digests: [a, b, b], expect: differs(2, 3) },
+    { name: "waits if the voters disagree and one may still respond", voters: 3, digests: [a, b], expect: open },
+    { name: "agrees with one matching voter if the voters disagree and all have responded", voters: 2, digests: [a, b], expect: same },
+    { name: "agrees if the only response matches and no more will come", voters: 3, digests: [a], last: true, expect: same },
+    { name: "differs if the only response differs and no more will come", voters: 3, digests: [b], last: true, expect: differs(1) },
+    { name: "cannot tell if all voters run an older build", voters: 3, digests: [null, null, null], expect: { kind: "unknown" } },
+    { name: "cannot tell if no voter is reachable", voters: 3, digests: [], last: true, expect: { kind: "unknown" } },
+    { name: "differs if the only old voter has another digest", voters: 1, digests: [b], expect: differs(1) },
   ];
   for (const { name, voters, digests, last = false, expect } of cases) {
     test(name, () => {
@@ -53,7 +53,7 @@ describe("10a: what a joining replica that holds `a` concludes from the old vote
   });
 });
 
-test("3b: what a snapshot lacks of its source; idempotency records that the source dropped meanwhile do not count as missing", () => {
+test("3b: a snapshot differs from its source if it has another digest or fewer records, but may have more records", () => {
   assert.equal(snapshotDiffers({ digest: a, records: 7 }, { digest: a, records: 7 }), null);
   assert.equal(snapshotDiffers({ digest: a, records: 8 }, { digest: a, records: 7 }), null);
   assert.equal(snapshotDiffers({ digest: a, records: 5 }, { digest: a, records: 7 }), "2 of 7 records");
@@ -62,7 +62,7 @@ test("3b: what a snapshot lacks of its source; idempotency records that the sour
   assert.equal(snapshotDiffers({ digest: a, records: 7 }, { digest: b, records: 7 }), "its keys, values or versions");
 });
 
-test("positions that carry more than a position are distinguished from those that do not", () => {
+test("summaries and end-of-epoch positions round-trip, and plain positions parse as neither", () => {
   for (const records of [34, null]) {
     const standing = { position: "0-12", digest: a, records };
     assert.deepEqual(parseSummary(formatSummary(standing)), standing);

@@ -1,4 +1,4 @@
-/** Consensus section 1.5: planning which instances can execute now, and executing them. */
+/** Execution in spec/PROPOSAL.md: planning which instances can execute now, and executing them. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { genesisLink, makeLink } from "../../protocol/chain.ts";
@@ -56,12 +56,12 @@ describe("planExecution", () => {
       plan: { kind: "ready", components: [[d, b, c], [a]] },
     },
     {
-      name: "a later one that depends on it too is not waited for, whatever that one waits for (53a)",
+      name: "an instance does not wait for a later one that depends on it, even if that one is blocked (53a)",
       writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { deps: [a, c], seq: 2 })],
       plan: { kind: "ready", components: [[a]] },
     },
     {
-      name: "of two of one seq that depend on each other the lower id is the earlier",
+      name: "the lower id executes first among mutually dependent instances with equal seq",
       writes: [instance(a, { deps: [b] }), instance(b, { deps: [a] })],
       root: b,
       plan: { kind: "ready", components: [[a], [b]] },
@@ -77,17 +77,17 @@ describe("planExecution", () => {
       plan: { kind: "blocked", on: [c], waiting: [a, b] },
     },
     {
-      name: "a later one is not waited for before it is committed where its owner knew this one",
+      name: "an instance does not wait for a later uncommitted one whose initial deps include it",
       writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "preaccepted", initDeps: [a], deps: [a], seq: 2 })],
       plan: { kind: "ready", components: [[a]] },
     },
     {
-      name: "what this replica alone knows of it may not be what it is committed with",
+      name: "an instance waits for a later one that depends on it only in this replica's vote",
       writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "preaccepted", initDeps: [], deps: [a], seq: 2 })],
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
     {
-      name: "nor what it was accepted with, its owner's word unknown here",
+      name: "an instance waits for a later accepted one whose initial deps are unknown",
       writes: [instance(a, { deps: [b], seq: 1 }), instance(b, { phase: "accepted", deps: [a], seq: 2 })],
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
@@ -97,7 +97,7 @@ describe("planExecution", () => {
       plan: { kind: "blocked", on: [b], waiting: [a] },
     },
     {
-      name: "where only one edge of a pair counts, no cycle is made by the other",
+      name: "three mutually dependent instances execute separately in seq order",
       writes: [instance(a, { deps: [b, c], seq: 1 }), instance(b, { deps: [a, c], seq: 2 }), instance(c, { deps: [a, b], seq: 3 })],
       root: c,
       plan: { kind: "ready", components: [[a], [b], [c]] },
@@ -109,7 +109,7 @@ describe("planExecution", () => {
       plan: { kind: "ready", components: [[b], [a]] },
     },
     {
-      name: "floor edges are waits: what is below comes before",
+      name: "the instances below an instance's floor execute before it",
       writes: [
         instance(d, {
           floor: [
@@ -243,7 +243,7 @@ describe("across epochs (RECONFIGURE R4, R7)", () => {
     assert.deepEqual(plan, { kind: "ready", components: [[a]] });
   });
 
-  test("an empty K", () => {
+  test("no dependency blocks if K is empty", () => {
     assert.deepEqual(planExecution(view(chain(NOTHING_SETTLED), instance(a, { deps: [b, c] })), a, all), {
       kind: "ready",
       components: [[a]],

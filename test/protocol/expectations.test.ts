@@ -18,12 +18,12 @@ const listed = (isListed: boolean, values: readonly (string | null)[], ...versio
 
 /** Whether a key with the value v at version 4 meets it, one that was deleted at version 5, and one that was never written. */
 const cases: readonly (readonly [name: string, expect: Expectation, met: readonly boolean[]])[] = [
-  ["it exists", listed(false, [null]), [true, false, false]],
-  ["none of these values", listed(false, ["x", "v"]), [false, true, true]],
-  ["none of these versions, which an absent key never has", listed(false, [], 0, 4, 5), [false, true, true]],
-  ["a value with one of these versions", listed(true, [], 0, 4, 5), [true, false, false]],
-  ["absent, or at one of these versions", listed(true, [null], 4), [true, true, true]],
-  ["a list without anything", listed(true, []), [false, false, false]],
+  ["a negated null matches only an existing key", listed(false, [null]), [true, false, false]],
+  ["a negated list of values matches an absent key, but not a listed value", listed(false, ["x", "v"]), [false, true, true]],
+  ["a negated list of versions matches an absent key, but not a listed version", listed(false, [], 0, 4, 5), [false, true, true]],
+  ["a list of versions matches only an existing key", listed(true, [], 0, 4, 5), [true, false, false]],
+  ["null with a list of versions matches an absent key or a listed version", listed(true, [null], 4), [true, true, true]],
+  ["an empty list matches nothing", listed(true, []), [false, false, false]],
 ];
 for (const [name, expect, met] of cases) {
   test(name, () => {

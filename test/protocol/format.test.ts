@@ -21,7 +21,7 @@ describe("the links of a chain", () => {
   const second = next(first);
   const third = next(second, 2);
 
-  test("a link of format 1 is what it was before there were formats", () => {
+  test("a link of format 1 has no format field", () => {
     assert.ok(linkText(second).startsWith('["epoxy config link",2,[1],'));
     assert.ok(!("format" in second));
   });

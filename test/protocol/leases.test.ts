@@ -29,7 +29,7 @@ function run(view: TestView, ...commands: readonly Command[]): CommandResult[] {
 }
 const kinds = (view: TestView, ...commands: readonly Command[]) => run(view, ...commands).map(({ kind }) => kind);
 
-describe("step 4", () => {
+describe("step 4: lease commands", () => {
   test("a lease is granted, renewed, and ended if it was not renewed since", () => {
     const view = testView();
     assert.deepEqual(run(view, grant(l)), [{ kind: "leaseGranted", lease: l, ttlMs: 5_000 }]);

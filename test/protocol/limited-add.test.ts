@@ -25,17 +25,17 @@ function run(before: KeyState | null, command: Command) {
 
 /** The sum, or null if a limit forbids it. */
 const cases: readonly (readonly [name: string, before: string | null, command: ReturnType<typeof add>, sum: string | null])[] = [
-  ["up to the maximum", "4", add(1n, { max: 5n }), "5"],
-  ["not past the maximum", "5", add(1n, { max: 5n }), null],
-  ["down to the minimum", "1", add(-1n, { min: 0n }), "0"],
-  ["not past the minimum", "0", add(-1n, { min: 0n }), null],
+  ["may reach the maximum", "4", add(1n, { max: 5n }), "5"],
+  ["may not exceed the maximum", "5", add(1n, { max: 5n }), null],
+  ["may reach the minimum", "1", add(-1n, { min: 0n }), "0"],
+  ["may not fall below the minimum", "0", add(-1n, { min: 0n }), null],
   ["an absent key counts as 0", null, add(3n, { min: 0n, max: 3n }), "3"],
   ["an absent key is not taken past a limit", null, add(-1n, { min: 0n }), null],
-  ["what is above the maximum may come down", "9", add(-1n, { min: 0n, max: 5n }), "8"],
-  ["what is below the minimum may come up", "-9", add(1n, { min: 0n, max: 5n }), "-8"],
-  ["0 passes nothing", "9", add(0n, { max: 5n }), "9"],
+  ["may decrease a value that is above the maximum", "9", add(-1n, { min: 0n, max: 5n }), "8"],
+  ["may increase a value that is below the minimum", "-9", add(1n, { min: 0n, max: 5n }), "-8"],
+  ["succeeds with a delta of 0, even above the maximum", "9", add(0n, { max: 5n }), "9"],
   ["the sum never wraps upwards", `${int64.max}`, add(1n), null],
-  ["nor downwards", `${int64.min}`, add(-1n), null],
+  ["the sum never wraps downwards", `${int64.min}`, add(-1n), null],
 ];
 describe("an add with limits", () => {
   for (const [name, value, command, sum] of cases)

@@ -38,10 +38,10 @@ test("the id of a removed member is kept, so that it is never reused", () => {
 
 describe("a removal is refused", () => {
   const cases: readonly (readonly [string, Members, number, RegExp])[] = [
-    ["of one who is no member", two, 9, /no replica 9/],
-    ["of one who was removed", { ...two, removed: [replicaId(3)] }, 3, /was removed/],
-    ["of the coordinator's datacenter", two, 1, /take over first/],
-    ["of the last voter", setCoordinator(withOne(one, { voter: false }), replicaId(2)), 1, /last voter/],
+    ["for an unknown replica", two, 9, /no replica 9/],
+    ["for a replica that is already removed", { ...two, removed: [replicaId(3)] }, 3, /was removed/],
+    ["for the coordinator's datacenter", two, 1, /take over first/],
+    ["for the last voter", setCoordinator(withOne(one, { voter: false }), replicaId(2)), 1, /last voter/],
   ];
   for (const [name, members, id, why] of cases) {
     test(name, () => {
@@ -69,11 +69,11 @@ describe("the members key's value", () => {
 
   const text = new TextDecoder().decode(encodeMembers(three));
   const broken: readonly (readonly [string, string])[] = [
-    ["no JSON", text.slice(1)],
+    ["invalid JSON", text.slice(1)],
     ["a list", "[]"],
     ["null", "null"],
-    ["a field more", text.replace('"removed"', '"more":1,"removed"')],
-    ["a field less", text.replace(/,"removed":\[\]/, "")],
+    ["an extra field", text.replace('"removed"', '"more":1,"removed"')],
+    ["a missing field", text.replace(/,"removed":\[\]/, "")],
     ["an id twice", text.replace('"id":3', '"id":2')],
     ["an id of 0", text.replace('"id":1', '"id":0')],
     ["an id that is a text", text.replace('"id":1', '"id":"1"')],

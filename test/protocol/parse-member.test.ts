@@ -5,19 +5,20 @@ import { parseMember, parseMemberUrl } from "../../protocol/parse-member.ts";
 const peerUrl = "http://10.0.0.4:7111";
 const apiUrl = "https://paris.example/epoxy";
 
-describe("a member as people write it", () => {
+describe("parsing a member", () => {
   const names = ["a", "dc-1", "Paris_2.eu", "7", "a".repeat(63)];
   for (const name of names)
-    test(`name ${name}`, () => assert.deepEqual(parseMember({ name, peerUrl, apiUrl, voter: true }), ok({ name, peerUrl, apiUrl })));
+    test(`accepts the name ${name}`, () =>
+      assert.deepEqual(parseMember({ name, peerUrl, apiUrl, voter: true }), ok({ name, peerUrl, apiUrl })));
 
   const urls: [string, string, string][] = [
     ["with slashes at its end", "http://h:1//", "http://h:1"],
     ["with an address in brackets", "http://[fd00::1]:7111", "http://[fd00::1]:7111"],
     ["with a path", "https://h/a/b", "https://h/a/b"],
-    ["as long as a config file could have it", `http://h/${"a".repeat(4_087)}`, `http://h/${"a".repeat(4_087)}`],
+    ["of the maximum length", `http://h/${"a".repeat(4_087)}`, `http://h/${"a".repeat(4_087)}`],
   ];
   for (const [what, given, url] of urls) {
-    test(`URL ${what}`, () =>
+    test(`accepts a URL ${what}`, () =>
       assert.deepEqual(parseMember({ name: "a", peerUrl: given, apiUrl: given }), ok({ name: "a", peerUrl: url, apiUrl: url })));
   }
 
@@ -28,7 +29,7 @@ describe("a member as people write it", () => {
     ["an apiUrl of 4,097 characters", { apiUrl: `http://h/${"a".repeat(4_088)}` }, /^apiUrl must be .* of at most 4096 characters/],
   ];
   for (const [what, change, message] of refused) {
-    test(`refused: ${what}`, () => {
+    test(`rejects ${what}`, () => {
       const parsed = parseMember({ name: "a", peerUrl, apiUrl, ...change });
       assert.ok(parsed.kind === "refused");
       assert.match(parsed.message, message);
@@ -47,7 +48,7 @@ describe("a member as people write it", () => {
     7,
     null,
   ])
-    test(`no URL: ${JSON.stringify(url)}`, () => assert.equal(parseMemberUrl(url), null));
+    test(`rejects the URL ${JSON.stringify(url)}`, () => assert.equal(parseMemberUrl(url), null));
 });
 
 function ok(member: object) {

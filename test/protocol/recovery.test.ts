@@ -29,37 +29,87 @@ const repliesOf = (list: Readonly<Record<number, Ok>>) => new Map(Object.entries
 describe("rules a to e", () => {
   const validate = (count: number) => ({ kind: "validate", payload: payload(1), deps: deps(), count });
   const cases: readonly { name: string; n: number; replies: Readonly<Record<number, Ok>>; expected: object }[] = [
-    { name: "step 31: one of three", n: 3, replies: { 3: agreed }, expected: { kind: "wait" } },
-    { name: "step 31: two of four", n: 4, replies: { 3: agreed, 4: agreed }, expected: { kind: "wait" } },
+    { name: "step 31: waits with one reply of three", n: 3, replies: { 3: agreed }, expected: { kind: "wait" } },
+    { name: "step 31: waits with two replies of four", n: 4, replies: { 3: agreed, 4: agreed }, expected: { kind: "wait" } },
     {
-      name: "step 32, a: committed, before anything accepted",
+      name: "step 32, a: a committed value takes precedence over an accepted one",
       n: 3,
       replies: { 2: accepted(8, "nop"), 3: reply({ ...agreed, phase: "committed", deps: deps(y) }) },
       expected: value(deps(y)),
     },
-    { name: "step 33, b: accepted", n: 3, replies: { 2: initial, 3: accepted(0, payload(1), deps(y)) }, expected: value(deps(y)) },
     {
-      name: "step 33, b: the latest vote",
+      name: "step 33, b: chooses an accepted value",
+      n: 3,
+      replies: { 2: initial, 3: accepted(0, payload(1), deps(y)) },
+      expected: value(deps(y)),
+    },
+    {
+      name: "step 33, b: chooses the vote with the highest ballot",
       n: 5,
       replies: { 2: accepted(1, payload(1)), 3: accepted(3, "nop"), 4: accepted(2, payload(1)) },
       expected: NOP,
     },
-    { name: "step 33, b: before the owner's say", n: 3, replies: { 1: agreed, 3: accepted(1, payload(1)) }, expected: value() },
-    { name: "step 34, c: the owner is there", n: 3, replies: { 1: agreed, 2: agreed, 3: agreed }, expected: NOP },
-    { name: "step 35, d: |Q|-e of three", n: 3, replies: { 2: initial, 3: agreed }, expected: validate(1) },
-    { name: "step 35, d: |Q|-e of four", n: 4, replies: { 2: agreed, 3: initial, 4: agreed }, expected: validate(2) },
-    { name: "step 35, d: |Q|-e of five, tight", n: 5, replies: { 3: initial, 4: agreed, 5: differs }, expected: validate(1) },
     {
-      name: "step 35, d: counted against Q, which may be larger than n-f",
+      name: "step 33, b: an accepted value takes precedence over the owner's reply",
+      n: 3,
+      replies: { 1: agreed, 3: accepted(1, payload(1)) },
+      expected: value(),
+    },
+    { name: "step 34, c: chooses Nop if the owner is in the quorum", n: 3, replies: { 1: agreed, 2: agreed, 3: agreed }, expected: NOP },
+    {
+      name: "step 35, d: validates with |Q|-e matching votes among three voters",
+      n: 3,
+      replies: { 2: initial, 3: agreed },
+      expected: validate(1),
+    },
+    {
+      name: "step 35, d: validates with |Q|-e matching votes among four voters",
+      n: 4,
+      replies: { 2: agreed, 3: initial, 4: agreed },
+      expected: validate(2),
+    },
+    {
+      name: "step 35, d: validates with exactly |Q|-e matching votes among five voters",
+      n: 5,
+      replies: { 3: initial, 4: agreed, 5: differs },
+      expected: validate(1),
+    },
+    {
+      name: "step 35, d: votes are counted against Q, which may be larger than n-f",
       n: 5,
       replies: { 2: initial, 3: initial, 4: agreed, 5: differs },
       expected: NOP,
     },
-    { name: "step 36, e: too few for a fast quorum", n: 4, replies: { 2: initial, 3: initial, 4: agreed }, expected: NOP },
-    { name: "step 36, e: seven", n: 7, replies: { 2: initial, 3: initial, 4: initial, 5: agreed }, expected: NOP },
-    { name: "step 36, e: pre-accepted with more than the owner's", n: 3, replies: { 2: differs, 3: differs }, expected: NOP },
-    { name: "step 36, e: known by Validate only", n: 3, replies: { 2: validated, 3: initial }, expected: NOP },
-    { name: "step 36, e: nobody knows it", n: 5, replies: { 2: initial, 3: initial, 4: initial }, expected: NOP },
+    {
+      name: "step 36, e: chooses Nop with too few votes for a fast quorum",
+      n: 4,
+      replies: { 2: initial, 3: initial, 4: agreed },
+      expected: NOP,
+    },
+    {
+      name: "step 36, e: chooses Nop with one matching vote among seven voters",
+      n: 7,
+      replies: { 2: initial, 3: initial, 4: initial, 5: agreed },
+      expected: NOP,
+    },
+    {
+      name: "step 36, e: chooses Nop if the votes have more deps than the owner's",
+      n: 3,
+      replies: { 2: differs, 3: differs },
+      expected: NOP,
+    },
+    {
+      name: "step 36, e: chooses Nop if the instance is known only from a Validate",
+      n: 3,
+      replies: { 2: validated, 3: initial },
+      expected: NOP,
+    },
+    {
+      name: "step 36, e: chooses Nop if no replica knows the instance",
+      n: 5,
+      replies: { 2: initial, 3: initial, 4: initial },
+      expected: NOP,
+    },
   ];
   for (const { name, n, replies, expected } of cases) {
     test(name, () => {
@@ -93,31 +143,39 @@ describe("rules f to i", () => {
     });
   const open = (other: typeof x) => ({ id: other, committed: false });
   const cases: readonly { name: string; actual: ReturnType<typeof send>; expected: object }[] = [
-    { name: "step 40: one of Q is missing", actual: send(5, 2, { 3: [], 4: [] }), expected: { kind: "incomplete" } },
     {
-      name: "step 40: another one does not stand in for it",
+      name: "step 40: validation is incomplete until all of Q have replied",
+      actual: send(5, 2, { 3: [], 4: [] }),
+      expected: { kind: "incomplete" },
+    },
+    {
+      name: "step 40: a reply from outside Q does not replace a missing one",
       actual: send(5, 2, { 2: [], 3: [], 4: [] }),
       expected: { kind: "incomplete" },
     },
-    { name: "step 41, f: nothing speaks against it", actual: send(5, 2, { 3: [], 4: [], 5: [] }), expected: value() },
+    { name: "step 41, f: chooses the value if no conflict is reported", actual: send(5, 2, { 3: [], 4: [], 5: [] }), expected: value() },
     {
-      name: "step 42, g: committed without it",
+      name: "step 42, g: chooses Nop if a conflict is committed without the dependency",
       actual: send(5, 2, { 3: [], 4: [open(z)], 5: [{ id: z, committed: true }] }),
       expected: NOP,
     },
-    { name: "step 43, h: just enough, and an owner outside", actual: send(5, 1, { 3: [open(z)], 4: [], 5: [open(y)] }), expected: NOP },
     {
-      name: "step 44, i: just enough, all owners inside",
+      name: "step 43, h: chooses Nop with exactly |Q|-e votes if a conflict's owner is outside Q",
+      actual: send(5, 1, { 3: [open(z)], 4: [], 5: [open(y)] }),
+      expected: NOP,
+    },
+    {
+      name: "step 44, i: waits with exactly |Q|-e votes if all the conflicts' owners are in Q",
       actual: send(5, 1, { 3: [open(z)], 4: [], 5: [] }),
       expected: { kind: "waitFor", ids: [z] },
     },
     {
-      name: "step 44, i: more than just enough",
+      name: "step 44, i: waits for the conflicts with more than |Q|-e votes",
       actual: send(5, 2, { 3: [open(z)], 4: [open(y)], 5: [open(y)] }),
       expected: { kind: "waitFor", ids: [y, z] },
     },
     {
-      name: "step 43, h: counted against Q",
+      name: "step 43, h: votes are counted against Q",
       actual: send(5, 2, { 3: [open(x)], 4: [open(y)], 5: [], 1: [] }, [1, 3, 4, 5]),
       expected: NOP,
     },
@@ -147,28 +205,44 @@ describe("rules j1 to j4", () => {
   const within = record({ phase: "committed", value: payload(2), deps: deps(x) });
   const floor = record({ phase: "committed", value: payload(2), deps: { floor: [[replicaId(1), 1 as never]], explicit: [] } });
   const cases: readonly { name: string; actual: object; expected: object }[] = [
-    { name: "nothing known yet", actual: send([null, record({})]), expected: wait },
-    { name: "step 46, j1: one committed without it", actual: send([record({}), without]), expected: NOP },
-    { name: "step 46, j1: though another has it", actual: send([within, without]), expected: NOP },
-    { name: "step 47, j2: all committed, Nop or with it", actual: send([nop, within]), expected: value() },
-    { name: "step 47, j2: with it by the floor", actual: send([floor]), expected: value() },
+    { name: "waits while nothing is known about the conflicts", actual: send([null, record({})]), expected: wait },
+    { name: "step 46, j1: chooses Nop once a conflict commits without the dependency", actual: send([record({}), without]), expected: NOP },
+    { name: "step 46, j1: chooses Nop even if another conflict has the dependency", actual: send([within, without]), expected: NOP },
     {
-      name: "step 47, j2: not while one is open",
+      name: "step 47, j2: chooses the value once each conflict commits as Nop or with the dependency",
+      actual: send([nop, within]),
+      expected: value(),
+    },
+    { name: "step 47, j2: a dependency through the floor counts", actual: send([floor]), expected: value() },
+    {
+      name: "step 47, j2: waits while a conflict is uncommitted",
       actual: send([nop, record({ phase: "accepted", value: payload(2), deps: deps(x) })]),
       expected: wait,
     },
     { name: "step 47, j2: a dropped record proves nothing", actual: send([within, null]), expected: wait },
-    { name: "step 48, j3: at n-f-e", actual: send([record({ waitingCount: 1 })]), expected: wait },
-    { name: "step 48, j3: above n-f-e", actual: send([record({}), record({ waitingCount: 2 })]), expected: NOP },
-    { name: "step 49, j4: a late vote", actual: send([record({})], { 2: accepted(1, payload(1), deps(z)) }), expected: value(deps(z)) },
+    { name: "step 48, j3: waits if a Waiting count equals n-f-e", actual: send([record({ waitingCount: 1 })]), expected: wait },
     {
-      name: "step 49, j4: a late commit before a late vote",
+      name: "step 48, j3: chooses Nop if a Waiting count exceeds n-f-e",
+      actual: send([record({}), record({ waitingCount: 2 })]),
+      expected: NOP,
+    },
+    {
+      name: "step 49, j4: adopts a late vote",
+      actual: send([record({})], { 2: accepted(1, payload(1), deps(z)) }),
+      expected: value(deps(z)),
+    },
+    {
+      name: "step 49, j4: a late commit takes precedence over a late vote",
       actual: send([record({})], { 1: accepted(5, "nop"), 2: reply({ ...agreed, phase: "committed" }) }),
       expected: value(),
     },
-    { name: "step 49, j4: the owner, late", actual: send([record({})], { 1: agreed }), expected: NOP },
-    { name: "step 49, j4: another one that knows nothing", actual: send([record({})], { 2: initial }), expected: wait },
-    { name: "step 49, j4: one of Q is not late", actual: send([record({})], { 3: accepted(1, "nop") }), expected: wait },
+    { name: "step 49, j4: chooses Nop after a late reply from the owner", actual: send([record({})], { 1: agreed }), expected: NOP },
+    { name: "step 49, j4: keeps waiting after a late reply without a vote", actual: send([record({})], { 2: initial }), expected: wait },
+    {
+      name: "step 49, j4: a reply from a member of Q does not count as late",
+      actual: send([record({})], { 3: accepted(1, "nop") }),
+      expected: wait,
+    },
   ];
   for (const { name, actual, expected } of cases) test(name, () => assert.deepEqual(actual, expected));
 });

@@ -56,7 +56,7 @@ for (const [name, commands] of Object.entries(tooMuch)) {
   });
 }
 
-test("that result is final: a retry has it too, though less is there by then", () => {
+test("a retry of an entry with oversized results is refused too, even if they would now fit", () => {
   const view = holding();
   const entry = entryOf([add, ...gets(4)], "once");
   assert.deepEqual(runAll(view, [entry]).outcomes[0], refused);
@@ -77,7 +77,7 @@ test("an entry that fits alone, but not with the earlier ones of its instance, h
   assert.notDeepEqual(runAll(view, entries.slice(1, 2), id(1, 2)).outcomes[0], refused);
 });
 
-test("so is a repetition beside others, whose results take as much as the first one's", () => {
+test("the stored results of a retry count towards the size limit of its instance", () => {
   const view = holding();
   for (const name of ["a", "b"]) runAll(view, [entryOf(gets(2), name)]);
   const { outcomes } = runAll(view, [entryOf(gets(2), "a"), entryOf(gets(2), "b")]);

@@ -66,13 +66,13 @@ describe("instance ids", () => {
     " 1.1",
     "1.1\n",
   ]) {
-    test(`${JSON.stringify(name)} names no instance`, () => assert.equal(parseInstanceName(name), null));
+    test(`${JSON.stringify(name)} is not an instance name`, () => assert.equal(parseInstanceName(name), null));
   }
 
   for (const value of [0, -1, 1.5, REPLICA_ID_MAX + 1, Number.NaN]) {
-    test(`${value} is no replica id`, () => assert.throws(() => replicaId(value)));
+    test(`${value} is not a replica id`, () => assert.throws(() => replicaId(value)));
   }
-  for (const value of [0, -1, 1.5, SLOT_MAX + 1, Number.NaN]) test(`${value} is no slot`, () => assert.throws(() => slot(value)));
+  for (const value of [0, -1, 1.5, SLOT_MAX + 1, Number.NaN]) test(`${value} is not a slot`, () => assert.throws(() => slot(value)));
 });
 
 describe("ballots", () => {
@@ -106,7 +106,7 @@ describe("ballots", () => {
   });
 });
 
-describe("thresholds of section 0", () => {
+describe("quorum sizes (spec/PROPOSAL.md)", () => {
   const table = [
     { n: 1, f: 0, e: 0, slow: 1, fast: 1 },
     { n: 2, f: 0, e: 0, slow: 2, fast: 2 },
@@ -119,7 +119,7 @@ describe("thresholds of section 0", () => {
     { n: 9, f: 4, e: 3, slow: 5, fast: 6 },
   ];
   for (const row of table) {
-    test(`n=${row.n}`, () => {
+    test(`quorums have the specified sizes and intersect for n=${row.n}`, () => {
       assert.deepEqual(thresholds(row.n), row);
       assert.ok(row.slow + row.slow > row.n, "two slow quorums meet");
       assert.ok(row.slow + row.fast > row.n, "a read quorum meets every fast quorum");
@@ -173,7 +173,7 @@ describe("frontiers", () => {
     );
   });
 
-  test("none covers nothing", () => {
+  test("an empty frontier covers no slot", () => {
     assert.deepEqual([minFrontier([]), maxFrontier([])], [[], []]);
     assert.equal(frontierSlot([], replicaId(1)), 0);
   });

@@ -87,9 +87,15 @@ describe("commands", () => {
     { name: "the first set makes version 1", before: null, command: set("a"), result: written(1), after: state("a", 1) },
     { name: "a set of the same value is a change", before: some, command: set("v"), result: written(5), after: state("v", 5) },
     { name: "a set of null deletes", before: some, command: set(null), result: written(5), after: gone },
-    { name: "a deleted key keeps its version and counts on", before: gone, command: set("a"), result: written(6), after: state("a", 6) },
+    {
+      name: "a set after a delete continues from the tombstone's version",
+      before: gone,
+      command: set("a"),
+      result: written(6),
+      after: state("a", 6),
+    },
     { name: "a delete is a change", before: some, command: remove, result: written(5), after: gone },
-    { name: "a delete of an absent key is none", before: gone, command: remove, result: written(5), after: gone },
+    { name: "a delete of an absent key changes nothing", before: gone, command: remove, result: written(5), after: gone },
     { name: "a delete of a key never written leaves no record", before: null, command: remove, result: written(0), after: null },
     { name: "a set of null of a key never written leaves no record", before: null, command: set(null), result: written(0), after: null },
     { name: "an empty value is not an absent one", before: null, command: set(""), result: written(1), after: state("", 1) },
@@ -100,7 +106,13 @@ describe("commands", () => {
       result: written(5),
       after: state("w", 5),
     },
-    { name: "checkAndSet says what is there", before: some, command: cas(is("x", null), "w"), result: mismatch("v", 4), after: some },
+    {
+      name: "a failed checkAndSet returns the current value and version",
+      before: some,
+      command: cas(is("x", null), "w"),
+      result: mismatch("v", 4),
+      after: some,
+    },
     { name: "null expects an absent key", before: gone, command: cas(is(null), "w"), result: written(6), after: state("w", 6) },
     {
       name: "null does not expect an empty value",
@@ -123,7 +135,13 @@ describe("commands", () => {
       result: mismatch("v", 4),
       after: some,
     },
-    { name: "checkAndSet by version", before: some, command: cas(version(4), "w"), result: written(5), after: state("w", 5) },
+    {
+      name: "checkAndSet writes if the version matches",
+      before: some,
+      command: cas(version(4), "w"),
+      result: written(5),
+      after: state("w", 5),
+    },
     { name: "another version does not match", before: some, command: cas(version(3), "w"), result: mismatch("v", 4), after: some },
     { name: "version 0 is a key never written", before: null, command: cas(version(0), "w"), result: written(1), after: state("w", 1) },
     { name: "version 0 is not a deleted key", before: gone, command: cas(version(0), "w"), result: mismatch(null, 5), after: gone },
@@ -145,7 +163,13 @@ describe("commands", () => {
       result: { kind: "added" },
       after: state("-9223372036854775808", 2),
     },
-    { name: "an add to no counter changes nothing", before: some, command: add(1n), result: { kind: "notACounter" }, after: some },
+    {
+      name: "an add to a value that is not a counter changes nothing",
+      before: some,
+      command: add(1n),
+      result: { kind: "notACounter" },
+      after: some,
+    },
     {
       name: "a get of a key never written is version 0",
       before: null,
@@ -160,9 +184,15 @@ describe("commands", () => {
       result: { kind: "value", value: null, version: 5 },
       after: gone,
     },
-    { name: "a get", before: some, command: get(), result: { kind: "value", value: bytes("v"), version: 4 }, after: some },
     {
-      name: "a txn whose checks hold",
+      name: "a get returns the value and version",
+      before: some,
+      command: get(),
+      result: { kind: "value", value: bytes("v"), version: 4 },
+      after: some,
+    },
+    {
+      name: "a txn whose checks hold runs its commands in order",
       before: some,
       command: txn(
         [
@@ -210,7 +240,13 @@ describe("commands", () => {
       result: { kind: "txn", results: [written(1), written(2)] },
       after: state("b", 2),
     },
-    { name: "a txn of checks alone", before: some, command: txn([["k", is("v")]]), result: { kind: "txn", results: [] }, after: some },
+    {
+      name: "a txn of checks alone succeeds and changes nothing",
+      before: some,
+      command: txn([["k", is("v")]]),
+      result: { kind: "txn", results: [] },
+      after: some,
+    },
   ];
   for (const { name, before, command, result, after } of cases) {
     test(name, () => {
@@ -257,14 +293,14 @@ describe("counters", () => {
     "1\n",
     "٣",
   ]) {
-    test(`${JSON.stringify(text)} is none`, () => assert.equal(parseCounter(bytes(text)), null));
+    test(`${JSON.stringify(text)} is not a counter`, () => assert.equal(parseCounter(bytes(text)), null));
   }
   const anyInt64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
-  test("every signed 64-bit integer is one, written one way", () => {
+  test("every signed 64-bit integer round-trips", () => {
     fc.assert(fc.property(anyInt64, (number) => assert.equal(parseCounter(formatCounter(number)), number)));
     for (const edge of [0n, -(2n ** 63n), 2n ** 63n - 1n]) assert.equal(parseCounter(formatCounter(edge)), edge);
   });
-  test("bytes that are no text are none", () => {
+  test("only the canonical encoding parses as a counter", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 24 }), (raw: Bytes) => {
         const number = parseCounter(raw);

@@ -76,7 +76,7 @@ describe("versions", () => {
     assert.deepEqual(keyAfter(null, [add, null], [remove, null]), { value: null, version: 2 });
   });
 
-  test("step 4: the first one is above the floor, and the others count on", () => {
+  test("step 4: a key's first version is above the floor, and later ones increase by one", () => {
     assert.deepEqual(keyAfter(null, [set, 7]), { value: bytes("x"), version: 8 });
     assert.deepEqual(keyAfter(null, [set, 7], [set, 20]), { value: bytes("x"), version: 9 });
     assert.deepEqual(keyAfter({ value: null, version: 3 }, [set, 7]), { value: bytes("x"), version: 4 });
@@ -97,7 +97,7 @@ describe("versions", () => {
   });
 });
 
-test("step 5: adds that name different floors give the same in every order", () => {
+test("step 5: adds with different floors commute", () => {
   const deleted: KeyState = { value: null, version: 3, note: 1 };
   const orders = [
     [2, 9, 5],

@@ -51,7 +51,7 @@ targets.push(
   { bytes: encodeChange(changeExample), again: (bytes) => encodeChange(decodeChange(bytes)), canonical: true },
 );
 
-test(`${mutations} mutated messages and records: SEED=${seed}`, () => {
+test(`${mutations} mutated messages and records decode or throw MalformedError: SEED=${seed}`, () => {
   const random = randomOf(seed);
   let decoded = 0;
   for (let i = 0; i < mutations; i++) {
@@ -86,22 +86,22 @@ function uint(value: number): string {
   return text + rest.toString(16).padStart(2, "0");
 }
 
-describe("bombs take little time and memory", () => {
+describe("messages with huge lengths take little time and memory", () => {
   const header = "000000000000";
   /** Up to the payload's entries. */
   const preAccept = `${header}010001010100`;
   const bombs: { readonly name: string; readonly bytes: Uint8Array }[] = [
-    { name: "requests without number", bytes: bombOf(header + uint(2 ** 40), "0a") },
-    { name: "every request there may be", bytes: bombOf(header + uint(fixedLimits.peerRequestsMax), "0a") },
-    { name: "entries without number", bytes: bombOf(preAccept + uint(2 ** 32), "0000") },
+    { name: "2^40 requests", bytes: bombOf(header + uint(2 ** 40), "0a") },
+    { name: "the maximum number of requests", bytes: bombOf(header + uint(fixedLimits.peerRequestsMax), "0a") },
+    { name: "2^32 entries", bytes: bombOf(preAccept + uint(2 ** 32), "0000") },
     { name: "more entries than elements", bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax), "0000") },
     { name: "as many entries as elements", bytes: bombOf(preAccept + uint(fixedLimits.messageElementsMax - 1), "0000") },
-    { name: "entries of most commands", bytes: bombOf(preAccept + uint(2043), `${uint(512)}${"0400".repeat(512)}00`) },
+    { name: "entries with the maximum number of commands", bytes: bombOf(preAccept + uint(2043), `${uint(512)}${"0400".repeat(512)}00`) },
     { name: "a value of 2^31 bytes", bytes: bombOf(`${preAccept}0101000001${uint(2 ** 31)}`, "00") },
     { name: "a key of 8 MiB", bytes: bombOf(`${header}0109${uint(8_000_000)}`, "61") },
-    { name: "most of the explicit dependencies", bytes: bombOf(`${header}01020101010000${uint(4_000_000)}`, "0101") },
+    { name: "four million explicit dependencies", bytes: bombOf(`${header}01020101010000${uint(4_000_000)}`, "0101") },
     { name: "footprints", bytes: bombOf(`${header}010601${uint(1_000_000)}`, "016b") },
-    { name: "a download of every range", bytes: bombOf(`${header}0108${uint(1_000_000)}`, "010101") },
+    { name: "a download of a million ranges", bytes: bombOf(`${header}0108${uint(1_000_000)}`, "010101") },
     { name: "varints that do not end", bytes: bombOf(header, "ff") },
   ];
   for (const { name, bytes } of bombs) {

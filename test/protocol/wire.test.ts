@@ -67,14 +67,14 @@ const preAcceptOf = (command: Command): PeerRequest => ({
 describe("sizes", () => {
   // @bare-ts/lib 0.6.0 writes most lengths from 16,384 on wrong.
   for (const size of [0, 127, 128, 16_383, 16_384, 20_000, 70_000, 1_000_000, fixedLimits.valueBytesMax]) {
-    test(`a value of ${size} bytes`, () => {
+    test(`a value of ${size} bytes round-trips`, () => {
       const value = new Uint8Array(size).map((_, i) => i % 251);
       const envelope = envelopeOf(preAcceptOf({ kind: "set", key: "k" as Key, value }));
       assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope);
       assert.deepEqual(decodeRecord("value", encodeRecord("value", { value, version: 1 }), defaultFormats), { value, version: 1 });
     });
   }
-  test("a text with a byte order mark, and a long one", () => {
+  test("long text and text with a byte order mark round-trip", () => {
     for (const argument of ["\ufeffx", `\ufeff${"\u{1f600}".repeat(10_000)}`, "\u0000"]) {
       const envelope = envelopeOf({ kind: "coordinatorRequest", name: "", argument });
       assert.deepEqual(decodeRequest(1, encodeRequest(1, envelope)), envelope);
@@ -118,10 +118,10 @@ describe("out-of-range values are never encoded", () => {
     { name: "instance of replica 0", request: recover({}, 5) },
     { name: "instance of replica 8192", request: recover({}, 8192 * 2 ** 40 + 1) },
     { name: "slot 0", request: recover({}, 2 ** 40) },
-    { name: "ballot of nobody", request: recover({ replica: 0 as ReplicaId }) },
+    { name: "ballot of replica 0", request: recover({ replica: 0 as ReplicaId }) },
     { name: "counter 2^53", request: recover({ counter: 2 ** 53 }) },
     { name: "negative counter", request: recover({ counter: -1 }) },
-    { name: "half a counter", request: recover({ counter: 0.5 }) },
+    { name: "fractional counter", request: recover({ counter: 0.5 }) },
     { name: "ids that do not ascend", request: deps([], id + 1, id) },
     { name: "an id twice", request: deps([], id, id) },
     { name: "an id at the floor", request: deps([column(1, 1)], id) },
@@ -134,7 +134,7 @@ describe("out-of-range values are never encoded", () => {
     { name: "a lone surrogate", request: { kind: "abortLearning", learnId: "\ud800" } },
     { name: "a digest of other than 32 digits", request: { ...requestExamples.sync, kind: "sync", digest: "0" } as PeerRequest },
     { name: "upper-case digits", request: { ...requestExamples.sync, kind: "sync", digest: "A".repeat(32) } as PeerRequest },
-    { name: "no bucket of an hour", request: preAcceptOf({ kind: "closeBucket", hour: 1, bucket: 256 }) },
+    { name: "bucket 256", request: preAcceptOf({ kind: "closeBucket", hour: 1, bucket: 256 }) },
   ];
   for (const { name, request } of cases) {
     test(name, () => assert.throws(() => encodeRequest(1, envelopeOf(request)), InvariantViolation));
@@ -174,7 +174,7 @@ describe("versions", () => {
     }
     assert.ok(SUPPORTED_VERSIONS.includes(LATEST_VERSION));
   });
-  test("a reply leaves in the version of its request", () => {
+  test("replies round-trip in every supported version", () => {
     for (const version of SUPPORTED_VERSIONS) {
       const envelope = { header: replyHeader, replies: Object.values(replyExamples) };
       assert.deepEqual(decodeReply(version, encodeReply(version, envelope)), envelope);

@@ -59,7 +59,7 @@ const shapes: readonly { readonly name: string; readonly shape: Shape; readonly 
   },
 ];
 
-describe("as every order tried one by one", () => {
+describe("the checker agrees with a brute-force search", () => {
   for (const { name, shape, versions = false } of shapes) {
     test(name, (t) => {
       const tally = { good: 0, bad: 0 };

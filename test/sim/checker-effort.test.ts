@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { checkHistory } from "../../sim/checker/check-history.ts";
 import type { Operation } from "../../sim/checker/history.ts";
 
-test("writes without a response only count where versions are compared, also beside a condition on a version", () => {
+test("decides within 1,000 configurations whether 24 writes without a response explain a version", () => {
   const lost = Array.from({ length: 24 }, (_, i): Operation => {
     return { client: i, op: "set", key: "k", args: { value: `lost ${i}` }, status: "info", startNs: i };
   });

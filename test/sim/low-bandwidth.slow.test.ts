@@ -73,7 +73,7 @@ for (const [what, others] of [
   ["while others write little, often", { endsEpoch: false, bytes: 5, everyMs: 100 }],
   ["also where an epoch ended meanwhile and others write 500 kB twice a second", { endsEpoch: true, bytes: 500_000 * SCALE, everyMs: 500 }],
 ] as const)
-  test(`it catches up within twice the transfer time, ${what}`, async () => {
+  test(`a lagging replica catches up within twice the transfer time, ${what}`, async () => {
     const result = await comeBack(what, others);
     assert.ok(result !== null);
     assert.deepEqual([result.isBack, result.resyncs], [true, 0]);

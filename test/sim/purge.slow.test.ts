@@ -58,7 +58,7 @@ const play = (name: string, story: (stage: Stage) => Promise<void>) =>
     LIMITS,
   );
 
-test("a tombstone is purged on the day after the next, and its versions go on above", () =>
+test("a tombstone is purged on the day after the next, and the key's next version is higher", () =>
   play("forgotten", async (stage) => {
     for (let i = 0; i < 5; i++) await stage.write(1, "x");
     assert.equal(await stage.write(2, null), 6);
@@ -76,7 +76,7 @@ test("a tombstone is purged on the day after the next, and its versions go on ab
     );
   }));
 
-test("a day takes a day also after a long time in which no hour was closed", () =>
+test("closing a backlog of 100 hours advances the purge day by at most one", () =>
   play("catching up", async (stage) => {
     for (const datacenter of stage.cluster.datacenters) datacenter.wallSkewMs += 100 * HOUR_MS;
     await stage.write(1, "x");
@@ -89,7 +89,7 @@ test("a day takes a day also after a long time in which no hour was closed", () 
     assert.deepEqual(stage.recordedAt(), []);
   }));
 
-test("clocks that were a year ahead for a moment do not end the days", () =>
+test("purge days keep advancing after the clocks were briefly a year ahead", () =>
   play("clocks ahead", async (stage) => {
     const turnClocks = (hours: number) => {
       for (const datacenter of stage.cluster.datacenters) datacenter.wallSkewMs += hours * HOUR_MS;
@@ -174,7 +174,7 @@ test("a reader never sees a purged key's old version after version 0", () =>
     assert.deepEqual([new Set(versions.slice(0, first)), new Set(versions.slice(first))], [new Set([2]), new Set([0])]);
   }));
 
-test("the server that began a day may die: the next day has its keys as well", () =>
+test("tombstones are purged on the next day if the server that began a purge dies", () =>
   play("death", async (stage) => {
     await stage.write(1, "x");
     await stage.write(1, null);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createSchedule } from "../../sim/schedule.ts";
 
-test("any wait moves the clock, however little of it the sums of fractions have left (seed 1894889430)", async () => {
+test("a delay below floating-point precision still advances the clock", async () => {
   const schedule = createSchedule();
   const times: number[] = [];
   schedule.after(17_065.55535675514, () => {

@@ -42,7 +42,7 @@ test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 
   assert.match(output, /round trips: .*\d [1-9]/);
 });
 
-describe("one seed is one run", () => {
+describe("a seed determines its run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
       const [once, again] = [await runSeed({ seed, operations: 20 }), await runSeed({ seed, operations: 20, keepsLines: true })];
@@ -52,7 +52,7 @@ describe("one seed is one run", () => {
     });
   }
 
-  test("and another seed another run", async () => {
+  test("different seeds give different runs", async () => {
     const hashes = [(await runSeed({ seed: 3, operations: 20 })).hash, (await runSeed({ seed: 4, operations: 20 })).hash];
     assert.notEqual(hashes[0], hashes[1]);
   });

@@ -40,7 +40,7 @@ test("of identical requests without a response, the earliest are taken as execut
   assert.deepEqual(outcomesOf([unknown, succeeded, unknown, unknown], [10, 20, 30]), ["by 30", "by 30", "by 30", "never"]);
 });
 
-test("one that was refused happened only where nothing else explains what was executed", () => {
+test("a refused request counts as executed only if no other request explains the execution", () => {
   assert.deepEqual(outcomesOf([refused, unknown, succeeded], [10, 20]), ["never", "by 20", "by 20"]);
   assert.deepEqual(outcomesOf([refused, succeeded], [10, 20]), ["by 20", "by 20"]);
 });

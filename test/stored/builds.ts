@@ -35,7 +35,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
   /** Idempotency keys expire after a day. */
   const wallMs = () => Math.round(takenMs + performance.now() - startMs);
 
-  test(`${name}: datacenters go on from what it stored`, async (t) => {
+  test(`${name}: datacenters restart from its stored data`, async (t) => {
     const { cluster, datacenters } = await openDatacenters(
       t,
       parts.map((dump) => (database) => database.load(dump)),

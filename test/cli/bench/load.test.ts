@@ -100,7 +100,7 @@ test("requests that a busy server sheds are counted separately from responses an
   assert.deepEqual([all.errors, errorTexts], [0, []]);
 });
 
-test("every kind has runs whose requests are of the API", () => {
+test("every kind of benchmark has runs that send API requests", () => {
   for (const kind of kinds) {
     const runs = plan(kind, options);
     assert.ok(runs.length > 0, kind);
@@ -108,7 +108,7 @@ test("every kind has runs whose requests are of the API", () => {
   }
 });
 
-test("several commands a request set as many keys, others in each request", () => {
+test("each command of each request sets a different key", () => {
   const [run] = plan("throughput", { ...options, commands: 16 });
   const keysOf = (number: number) => JSON.parse(run?.makeRequest(number, 0).body ?? "").commands.map(({ key }: { key: string }) => key);
   assert.equal(new Set([...keysOf(1), ...keysOf(2)]).size, 32);
@@ -127,7 +127,7 @@ test("Zipf's law: the first key is drawn about twice as often as the second", ()
   assert.ok(ratio > 1.7 && ratio < 2.3, `${ratio}`);
 });
 
-test("the picture has a bar for each datacenter of each run, and no markup of a name", () => {
+test("the chart has a bar for each datacenter of each run, and escapes names", () => {
   const one = { count: 1, refused: 0, errors: 0, perSecond: 5, p50Ms: 1, p90Ms: 2, p99Ms: 3, p999Ms: 4, maxMs: 4, fastShare: 1 };
   const run = { name: "<16>", result: { each: [one, one], all: one, errorTexts: [] } };
   const svg = drawChart("t", ["CA", "VA"], [run, run]);

@@ -34,7 +34,7 @@ async function send(port: number, text: string): Promise<string | null> {
   return chunk === null ? null : String(chunk);
 }
 
-test("connections go to all servers in turn, and to those that are there when one is not", async (t) => {
+test("distributes connections round-robin, and skips a server that is down", async (t) => {
   const [port = 0, a = 0, b = 0] = await freePorts(3);
   const balancer = await startBalancer(port, [a, b]);
   t.after(() => balancer.close());

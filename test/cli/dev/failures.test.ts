@@ -36,7 +36,7 @@ test("a port in use: the message names the user's command, and the folder is del
   assert.deepEqual(dev.folders(), []);
 });
 
-test("a subcommand without a running cluster", async () => {
+test("a subcommand without a running cluster exits with 4", async () => {
   const port = await freeBase();
   const { code, stdout, stderr } = await runCli(["dev", "--port", `${port}`, "stop", "dc-3", "--json"]);
   assert.deepEqual([code, JSON.parse(stdout).error.code], [4, "noCluster"]);

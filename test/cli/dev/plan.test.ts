@@ -10,7 +10,7 @@ import { delaysOfAdded, nextRegion, oneWayMs, parseRegions, type Region, regions
 import { UsageError } from "../../../cli/exit.ts";
 
 describe("ports", () => {
-  test("are those of the contract", () => {
+  test("are at fixed offsets from the base port", () => {
     const layout = layoutOf({ datacenters: 3, learners: 1, servers: 3, port: 7_100 }, "folder");
     assert.deepEqual([layout.temporalPort, layout.uiPort], [7_101, 7_102]);
     const [, second] = layout.datacenters;
@@ -35,7 +35,7 @@ describe("ports", () => {
     );
   });
 
-  test("of relays are only those of the servers that peers reach", () => {
+  test("include a relay port only for the server that peers connect to", () => {
     const [, second] = layoutOf({ datacenters: 3, learners: 1, servers: 2, port: 7_100 }, "folder", true).datacenters;
     assert.deepEqual(
       second?.servers.map(({ relayPort }) => relayPort),
@@ -55,7 +55,7 @@ describe("ports", () => {
     );
   });
 
-  test("never meet", () => {
+  test("do not collide in the largest cluster", () => {
     const layout = layoutOf({ datacenters: 9, learners: 20, servers: 3, port: 7_100 }, "folder");
     assert.equal(portsOf(layout).size, 2 + 29 * 9);
   });
@@ -63,12 +63,12 @@ describe("ports", () => {
 
 describe("regions", () => {
   const names = Object.keys(regions) as Region[];
-  test("know the way to each other, the same both ways", () => {
+  test("have symmetric, positive round-trip times", () => {
     for (const a of names) for (const b of names) assert.equal(roundTripMs(a, b), roundTripMs(b, a));
     for (const a of names) for (const b of names) assert.equal(roundTripMs(a, b) > 0, a !== b);
   });
 
-  test("half the round trip is waited for at the sender", () => {
+  test("delay a message by half the round trip at the sender", () => {
     const urls = ["http://a", "http://b", "http://c"];
     assert.deepEqual(oneWayMs(parseRegions("ca,va,EU", 3), urls, 0), { "http://b": 29.95, "http://c": 70.6 });
   });
@@ -113,7 +113,7 @@ describe("the folder of a cluster", () => {
     }
   });
 
-  test("is its owner's alone when it is new, and stays as it was otherwise", (t) => {
+  test("is created private, and keeps its permissions if it exists", (t) => {
     const data = mkdtempSync(join(tmpdir(), "epoxy-test-"));
     t.after(() => rmSync(data, { recursive: true, force: true }));
     const mode = (path: string) => statSync(path).mode & 0o777;
@@ -124,12 +124,12 @@ describe("the folder of a cluster", () => {
     assert.equal(mode(data), 0o750);
   });
 
-  test("has the defaults of the contract", () => {
+  test("defaults to three datacenters with one server each, on port 7100", () => {
     assert.deepEqual(sizeOf({}, null), { datacenters: 3, learners: 0, servers: 1, port: 7_100 });
   });
 });
 
-test("with --verbose and without a terminal each step is one plain line, said once", () => {
+test("with --verbose and without a terminal each step is one plain line, printed once", () => {
   let text = "";
   const progress = createProgress({ write: (more) => (text += more) }, () => 0);
   progress.say(1, "up");

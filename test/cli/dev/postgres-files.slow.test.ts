@@ -63,7 +63,7 @@ before(async () => {
   await query("CREATE TABLE kept AS SELECT 1 AS n");
 });
 
-test("it runs with the shipped settings and an ordinary role, below a folder that stays private", async () => {
+test("the local PostgreSQL runs with the shipped settings and an ordinary role, below a folder that stays private", async () => {
   const names = ["data_checksums", "fsync", "autovacuum_naptime", "tcp_keepalives_idle", "listen_addresses"];
   assert.deepEqual(await query(`SELECT ${names.map((name) => `current_setting('${name}')`)}`), ["on", "on", "10s", "10", "127.0.0.1"]);
   const role = "SELECT rolsuper, datdba = r.oid FROM pg_roles r, pg_database WHERE rolname = current_user AND datname = current_database()";
@@ -93,7 +93,7 @@ test("a stop does not wait for a client", async () => {
   assert.match(log(), /received fast shutdown request/);
 });
 
-test("it starts empty after its folder was deleted, also if its first start is stopped", async () => {
+test("PostgreSQL starts empty after its folder was deleted, also if its first start is stopped", async () => {
   await server.kill();
   rmSync(storeFolder(place), { recursive: true });
   server.start();

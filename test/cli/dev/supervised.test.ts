@@ -81,7 +81,7 @@ describe("a supervised process", () => {
     assert.equal(restarts, 0);
   });
 
-  test("stays down where it shall not be started again", async (t) => {
+  test("stays down if restarts are disabled", async (t) => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
     const deaths: Died[] = [];
@@ -96,7 +96,7 @@ describe("a supervised process", () => {
     assert.deepEqual([deaths[0]?.how, deaths[0]?.tail], ["exit code 3", "a reason"]);
   });
 
-  test("a program that does not exist is a death with a reason", async (t) => {
+  test("reports ENOENT if its program does not exist", async (t) => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
     const deaths: Died[] = [];
@@ -105,7 +105,7 @@ describe("a supervised process", () => {
     assert.match(deaths[0]?.how ?? "", /ENOENT/);
   });
 
-  test("that does not listen to SIGTERM is killed when its time is up", async (t) => {
+  test("is killed after the grace period if it ignores SIGTERM", async (t) => {
     const watchdog = createWatchdog();
     t.after(() => watchdog.end());
     const spec = scriptSpec(t, `process.on("SIGTERM", () => undefined); console.log("deaf"); ${forever}`, 300);
@@ -119,7 +119,7 @@ describe("a supervised process", () => {
   });
 });
 
-test("the processes and the temporary folder go with the one that started them, also by kill -9", async (t) => {
+test("the watchdog stops the processes and deletes the temporary folder after a kill -9 of their parent", async (t) => {
   const spec = scriptSpec(t, forever);
   const parent = `
     import { createWatchdog } from ${JSON.stringify(join(packageRoot, "cli/dev/watchdog.ts"))};
