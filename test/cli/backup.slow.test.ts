@@ -7,7 +7,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
-import { eventually } from "../support/wait.ts";
+import { eventually, scaled } from "../support/wait.ts";
 import { begin } from "./partial-backup.ts";
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
@@ -15,7 +15,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     const { folder, args } = await begin(t, () => undefined);
     const child = spawn(process.execPath, [launcher, ...args], { stdio: "ignore" });
     const ended = once(child, "exit");
-    await eventually("it writes", 30_000, () => readdirSync(folder).length === 1);
+    await eventually("it writes", scaled(30_000), () => readdirSync(folder).length === 1);
     for (const part of readdirSync(folder)) assert.equal(statSync(join(folder, part)).mode & 0o777, 0o600);
     child.kill(signal);
     assert.deepEqual(await ended, [null, signal]);

@@ -1,7 +1,9 @@
 /** `--max-age` of `epoxy get` and `epoxy list`, at the servers of three real replicas. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
+import { until } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
 
 test("get and list take a bound in seconds, and --json says how they were served", async (t) => {
@@ -11,7 +13,7 @@ test("get and list take a bound in seconds, and --json says how they were served
   await at("put", "a/1", "v");
   const entry = { key: "a/1", value: "v", version: 1 };
   const page = { entries: [entry], cursor: null };
-  while ((await json("get", "a/1", "--max-age", "3600")).read !== "local");
+  await until("the read is local", async () => (await json("get", "a/1", "--max-age", "3600")).read === "local");
   for (const [seconds, read] of [
     ["3600", "local"],
     ["0", "linearizable"],

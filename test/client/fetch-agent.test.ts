@@ -1,4 +1,5 @@
 /** The transport for browsers, tested in Node, whose `fetch` is the same. */
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
@@ -8,6 +9,7 @@ import { parseEvents } from "../../epoxy-client/src/events.ts";
 import { createAgent } from "../../epoxy-client/src/fetch-agent.ts";
 import { exchange } from "../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { until } from "../support/wait.ts";
 
 async function serve(t: TestContext, response: RequestListener): Promise<string> {
   const server = createServer(response).listen(0, "127.0.0.1");
@@ -89,7 +91,7 @@ test("a stream is read as it arrives, until its signal ends it", async (t) => {
   assert.deepEqual((await events.next()).value, { id: "1", event: "gap", data: null });
   stop.abort();
   await assert.rejects(events.next());
-  while (!isLeft) await new Promise((resolve) => setTimeout(resolve, 5));
+  await until("the server sees the disconnect", () => isLeft);
 });
 
 test("a stream whose response does not begin times out", async (t) => {

@@ -13,7 +13,7 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { virtualNetwork } from "../support/virtual-network.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
-import { eventually } from "../support/wait.ts";
+import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 /** No lease expires or is renewed within a test, so neither can explain what the test sees. */
 const long = { ttlMs: 3_600_000 };
@@ -91,9 +91,9 @@ describe("a holder", () => {
     const args = ["--import", "tsx", "--input-type=module", "-e", program];
     let child: ChildProcess | undefined;
     const ended = new Promise((resolve) => {
-      child = execFile(process.execPath, args, { timeout: 240_000 }, resolve);
+      child = execFile(process.execPath, args, { timeout: 2 * hangTimeoutMs }, resolve);
     });
-    await eventually("the holder polls its locks", 120_000, () => proxy.seen.some((request) => request.includes("read=local")));
+    await eventually("the holder polls its locks", hangTimeoutMs, () => proxy.seen.some((request) => request.includes("read=local")));
     child?.stdin?.end();
     assert.equal(await ended, null);
     assert.ok(!proxy.seen.some((request) => request.includes("/v1/watch")));

@@ -13,6 +13,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { fakeApp, fakeReplica, fakeReport } from "../server/fake-replica.ts";
 import { steadyClient, steadyRuntime } from "../support/clients.ts";
+import { until } from "../support/wait.ts";
 import { startFront } from "./front.ts";
 
 const writeToken = "write-token-0123456789";
@@ -192,7 +193,7 @@ test("a cancelled call disturbs no other, and the connection closes when no call
     client.put("kept", "v"),
   ];
   const lateEnds = assert.rejects(late, { name: "OutcomeUnknown", code: "timeout" });
-  while (multiplexedOf(server) === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+  await until("the multiplexed request arrives", () => multiplexedOf(server) > 0);
   abort.abort();
   await assert.rejects(aborted, { name: "OutcomeUnknown", code: "aborted" });
   await lateEnds;

@@ -7,6 +7,7 @@ import { createClient, fromWire, NothingHappened, OutcomeUnknown, toWire } from 
 import { setStrictMode } from "../../epoxy-client/src/strict-mode.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
+import { hangTimeoutMs, until } from "../support/wait.ts";
 import { type FrontOptions, startFront } from "./front.ts";
 
 async function connect(t: TestContext, options: FrontOptions = {}) {
@@ -332,7 +333,7 @@ test("a signal cancels any call: before it is sent, while it waits for a respons
       const stop = new AbortController();
       const { length } = hanging.seen;
       const pending = send(stop.signal);
-      while (hanging.seen.length === length) await new Promise((resolve) => setTimeout(resolve, 1));
+      await until("the request arrives", () => hanging.seen.length > length, hangTimeoutMs, 1);
       stop.abort();
       await assert.rejects(pending, (thrown) => thrown instanceof kind && thrown.code === "aborted");
     }

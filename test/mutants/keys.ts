@@ -28,7 +28,7 @@ export const keys: readonly Mutant[] = [
     "proposals/idempotency/timestamps.ts",
     "closed !== null && hour > closed &&",
     "closed !== null &&",
-    "proposals/hours: an hour of long ago",
+    "proposals/hours: hour is too far in the past",
   ),
   mutant(
     "previous values have no bound",

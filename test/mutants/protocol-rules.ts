@@ -199,14 +199,14 @@ export const protocolRules: readonly Mutant[] = [
     "proposals/idempotency/clocks.ts",
     "Math.max(ctx.clock.wallMs(), low - fixedLimits.clocksDifferMs)",
     "ctx.clock.wallMs()",
-    "proposals/clocks: the first attempt met a clock a day behind",
+    "proposals/clocks: a datacenter whose clock is a day behind",
   ),
   mutant(
     "the local clock is trusted when two clocks differ",
     "proposals/idempotency/clocks.ts",
     "if (!isAgreed || low",
     "if ((!isAgreed && clocks.length !== 2) || low",
-    "proposals/clocks: one datacenter is unreachable and the clocks of those left differ",
+    "proposals/clocks: refuse idempotency keys while their clocks differ",
   ),
   mutant(
     "a late page of an older snapshot is accepted",

@@ -74,14 +74,14 @@ export const tombstones: readonly Mutant[] = [
       { file: "proposals/tombstones/purge.ts", from: "closedHour < closableHour(nowMs, ctx.limits) - count", to: "count === 0" },
       { file: "proposals/tombstones/purge.ts", from: "Math.max(timestampHour(nowMs), closedHour)", to: "closedHour" },
     ],
-    tests: [testRef("sim/purge.slow: a day takes a day")],
+    tests: [testRef("sim/purge.slow: closing a backlog")],
   },
   mutant(
     "a purge day begins while clocks are far ahead of the closed hours",
     "proposals/tombstones/purge.ts",
     "closedHour < closableHour(nowMs, ctx.limits) - count",
     "count === 0",
-    "sim/purge.slow: clocks that were a year ahead",
+    "sim/purge.slow: purge days keep advancing",
   ),
   mutant(
     "a learner keeps a page that is older than the changes it has",

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { createDurabilityCheck } from "../../proposals/store/redis/durability.ts";
 import { createMaxmemoryCheck } from "../../proposals/store/redis/maxmemory.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { startRedis } from "../support/redis.ts";
+import { hangTimeoutMs, until } from "../support/wait.ts";
 
 const settings = { appendonly: "yes", appendfsync: "always", "no-appendfsync-on-rewrite": "no", "maxmemory-policy": "noeviction" };
 const primary = "redis_version:7.0.15\r\nrole:master\r\ncluster_enabled:0\r\n";
@@ -107,7 +107,8 @@ describe("Redis is not durable until its first append-only file is complete", ()
     t.after(() => redis.stop());
     const call = (...command: string[]) => queryRedis(redis.url, [command]).then(([response]) => response);
     const untilWriting = async (isWriting: boolean) => {
-      while (`${await call("INFO", "persistence")}`.includes("aof_rewrite_in_progress:1") !== isWriting) await sleep(5);
+      const holds = async () => `${await call("INFO", "persistence")}`.includes("aof_rewrite_in_progress:1") === isWriting;
+      await until(`the rewrite has ${isWriting ? "begun" : "ended"}`, holds, hangTimeoutMs, 5);
     };
     await call("MSET", ...Array.from({ length: 100 }, (_, i) => [`key ${i}`, ""]).flat());
     for (let round = 0; round < 2; round++) {

@@ -1,9 +1,9 @@
 /** The Redis of deploy/redis: it keeps what it acknowledges, and its user may do enough for a replica, and nothing more. */
+
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { redisPasswords as secrets } from "../../cli/dev/redis-files.ts";
 import { LOGGED } from "../../proposals/store/redis/durability.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
@@ -12,6 +12,7 @@ import type { InstanceId } from "../../protocol/types.ts";
 import { spansOf } from "../support/doc-blocks.ts";
 import { noLog as log } from "../support/log.ts";
 import { deployed, startRedis } from "../support/redis.ts";
+import { until } from "../support/wait.ts";
 import { changeExample, recordExamples } from "../support/wire-examples.ts";
 import { increment, instance } from "./store-harness.ts";
 
@@ -21,14 +22,17 @@ async function startDeployed(t: TestContext) {
   const urlOf = (user: keyof typeof secrets) => redis.url.replace("redis://", `redis://${user}:${secrets[user]}@`);
   // Redis demands a password, which the start waits for, before it has read its log.
   const operator = async (...command: string[]) => {
-    for (;;) {
+    let replies: unknown[] = [];
+    await until("Redis has loaded its data", async () => {
       try {
-        return await queryRedis(urlOf("operator"), [command]);
+        replies = await queryRedis(urlOf("operator"), [command]);
+        return true;
       } catch (error) {
         if (!String(error).includes("LOADING")) throw error;
-        await sleep(10);
+        return false;
       }
-    }
+    });
+    return replies;
   };
   return { redis, url: urlOf("epoxy"), operator };
 }
@@ -42,7 +46,7 @@ test("a Redis with the files of deploy/ keeps all it has acknowledged when it is
     for (let i = 0; i < 5; i++) await store.transact(increment("n"));
     await redis.kill();
     await redis.restart();
-    while (!store.reachable()) await sleep(10);
+    await until("the store reconnects", () => store.reachable());
     assert.equal((await store.read("value", ["n"]))[0]?.version, 5 * round);
     await operator("BGREWRITEAOF");
   }
@@ -62,7 +66,7 @@ test("the Redis password is changed by the steps of the guide, while a store is 
   for (const step of steps.slice(2)) await run(step);
   await redis.kill();
   await redis.restart();
-  while (!store.reachable()) await sleep(10);
+  await until("the store reconnects", () => store.reachable());
   assert.equal((await store.read("value", ["n"]))[0]?.version, 1);
   assert.deepEqual(await store.checkDurability(), []);
   await assert.rejects(queryRedis(url, [["PING"]]), /WRONGPASS/);

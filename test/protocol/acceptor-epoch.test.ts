@@ -1,4 +1,5 @@
 /** Which replicas may vote: steps 2 to 7 of spec/PROPOSAL.md, and the reads of steps 58 and 59. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { readIndex, selfAccept, startRecovery, stepAcceptor, submit } from "../../protocol/acceptor.ts";
@@ -8,20 +9,15 @@ import { instanceName, replicaId } from "../../protocol/ids.ts";
 import { blankInstance, getInstance, putInstance } from "../../protocol/instance.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorRequest } from "../../protocol/messages.ts";
-import type { Access, Frontier, InstanceId, InstanceRecord, ReplicaState, Settled, Value, Write } from "../../protocol/types.ts";
+import type { Access, InstanceId, InstanceRecord, ReplicaState, Settled, Value, Write } from "../../protocol/types.ts";
 import { type TestView, testView } from "../support/view.ts";
+import { at, progress } from "./acceptor-records.ts";
 import { id, key } from "./arbitrary.ts";
 import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";
 
 const x = id(1, 3);
 const footprint = keyFootprint(key("k"));
 const listed = (...ids: readonly InstanceId[]): Settled => ({ frontier: [], listed: ids });
-const at = (column: number, slot: number): Frontier => [[column, slot]] as unknown as Frontier;
-const progress = (executed: Frontier, globalFloor: Frontier = []): Write => ({
-  kind: "progress",
-  id: "",
-  record: { executed, globalFloor },
-});
 const put = (of: InstanceId, changes: Partial<InstanceRecord>): Write => putInstance({ ...blankInstance(epoch(1), of), ...changes });
 const index = (...entries: readonly (readonly [InstanceId, Access])[]): Write => ({
   kind: "index",

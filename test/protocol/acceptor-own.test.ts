@@ -1,4 +1,5 @@
 /** What a replica does to its own log: steps 9 to 11, 19, 20, 25, 28 of spec/PROPOSAL.md. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { fastCommit, ownCommit, selfAccept, startRecovery, stepAcceptor, submit } from "../../protocol/acceptor.ts";
@@ -6,32 +7,11 @@ import { InvariantViolation } from "../../protocol/assert.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { blankInstance, getInstance, putInstance } from "../../protocol/instance.ts";
 import { fixedLimits, defaultLimits as limits } from "../../protocol/limits.ts";
-import type { Command, Frontier, InstanceRecord, Write } from "../../protocol/types.ts";
+import type { Command, InstanceRecord, Write } from "../../protocol/types.ts";
 import { testView } from "../support/view.ts";
+import { at, knowsY, preaccepted, progress, record, self, x, y } from "./acceptor-records.ts";
 import { bytes, id, key } from "./arbitrary.ts";
 import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";
-
-const x = id(1, 1);
-const y = id(2, 1);
-const self = 3;
-const record = (changes: Partial<InstanceRecord> = {}): InstanceRecord => ({ ...blankInstance(epoch(1), x), ...changes });
-const preaccepted: Partial<InstanceRecord> = {
-  phase: "preaccepted",
-  value: payload(1),
-  deps: deps(y),
-  initPayload: payload(1),
-  initDeps: deps(),
-};
-const progress = (executed: Frontier, globalFloor: Frontier = []): Write => ({
-  kind: "progress",
-  id: "",
-  record: { executed, globalFloor },
-});
-const at = (column: number, slot: number): Frontier => [[column, slot]] as unknown as Frontier;
-const knowsY: readonly Write[] = [
-  putInstance({ ...blankInstance(epoch(1), y), phase: "preaccepted", value: payload(2), initPayload: payload(2), initDeps: deps() }),
-  { kind: "index", id: keyFootprint(key("k")), record: { entries: [{ id: y, access: "write" }] } },
-];
 
 describe("the owner's own steps", () => {
   const own = id(3, 1);

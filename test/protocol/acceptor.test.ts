@@ -1,4 +1,5 @@
 /** One case for each sentence of steps 8 to 45 of spec/PROPOSAL.md, on the acceptor's side. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { stepAcceptor } from "../../protocol/acceptor.ts";
@@ -7,65 +8,28 @@ import { keyFootprint } from "../../protocol/conflict.ts";
 import { blankInstance, getInstance, putInstance } from "../../protocol/instance.ts";
 import { fixedLimits, defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorReply, AcceptorRequest } from "../../protocol/messages.ts";
-import type { Deps, Frontier, InstanceRecord, Payload, View, Write } from "../../protocol/types.ts";
+import type { InstanceRecord, View, Write } from "../../protocol/types.ts";
 import { createLimits } from "../../sim/limits.ts";
 import { testView } from "../support/view.ts";
+import {
+  accept,
+  at,
+  commit,
+  knowsY,
+  nack,
+  preAccept,
+  preaccepted,
+  progress,
+  record,
+  recover,
+  self,
+  validate,
+  x,
+  y,
+} from "./acceptor-records.ts";
 import { id, key } from "./arbitrary.ts";
 import { ballot, deps, epoch, link, payload, voterRecords } from "./voters.ts";
 
-const x = id(1, 1);
-const y = id(2, 1);
-const self = 3;
-const record = (changes: Partial<InstanceRecord> = {}): InstanceRecord => ({ ...blankInstance(epoch(1), x), ...changes });
-const preaccepted: Partial<InstanceRecord> = {
-  phase: "preaccepted",
-  value: payload(1),
-  deps: deps(y),
-  initPayload: payload(1),
-  initDeps: deps(),
-};
-const progress = (executed: Frontier, globalFloor: Frontier = []): Write => ({
-  kind: "progress",
-  id: "",
-  record: { executed, globalFloor },
-});
-const at = (column: number, slot: number): Frontier => [[column, slot]] as unknown as Frontier;
-/** `y` is known here and writes `k`, as all payloads here do. */
-const knowsY: readonly Write[] = [
-  putInstance({ ...blankInstance(epoch(1), y), phase: "preaccepted", value: payload(2), initPayload: payload(2), initDeps: deps() }),
-  { kind: "index", id: keyFootprint(key("k")), record: { entries: [{ id: y, access: "write" }] } },
-];
-const preAccept: AcceptorRequest = { kind: "preAccept", epoch: epoch(1), id: x, payload: payload(1), deps: deps() };
-const accept = (counter: number, replica: number, value: Payload | "nop" = payload(1), chosen: Deps = deps()): AcceptorRequest => ({
-  kind: "accept",
-  epoch: epoch(1),
-  id: x,
-  ballot: ballot(counter, replica),
-  value,
-  deps: chosen,
-});
-const recover = (counter: number, replica: number): AcceptorRequest => ({
-  kind: "recover",
-  epoch: epoch(1),
-  id: x,
-  ballot: ballot(counter, replica),
-});
-const validate = (counter: number, replica: number, initDeps: Deps = deps()): AcceptorRequest => ({
-  kind: "validate",
-  epoch: epoch(1),
-  id: x,
-  ballot: ballot(counter, replica),
-  payload: payload(1),
-  deps: initDeps,
-});
-const commit = (value: Payload | "nop", chosen: Deps = deps()): AcceptorRequest => ({
-  kind: "commit",
-  epoch: epoch(1),
-  id: x,
-  value,
-  deps: chosen,
-});
-const nack = (counter: number, replica: number): AcceptorReply => ({ kind: "nack", id: x, ballot: ballot(counter, replica) });
 const committed = { kind: "committed", id: x, value: payload(1), deps: deps(y) } as const;
 const isCommitted: Partial<InstanceRecord> = { ...preaccepted, phase: "committed" };
 
@@ -375,58 +339,6 @@ describe("the acceptor", () => {
       view.run(stepAcceptor(view, { ...commit(payload(1)), epoch: epoch(2) } as AcceptorRequest, limits));
       assert.deepEqual(view.get("index", keyFootprint(key("k")))?.entries, [{ id: x, access: "write" }]);
     });
-  });
-
-  describe("step 38: instances that may be committed without depending on the other", () => {
-    const cases: readonly { name: string; other: Partial<InstanceRecord>; conflicts: readonly object[] }[] = [
-      {
-        name: "include one that is committed without the dependency",
-        other: { phase: "committed", value: payload(2), deps: deps() },
-        conflicts: [{ id: y, committed: true }],
-      },
-      {
-        name: "exclude one that is committed with the dependency",
-        other: { phase: "committed", value: payload(2), deps: deps(x) },
-        conflicts: [],
-      },
-      { name: "exclude a committed Nop", other: { phase: "committed", value: "nop", deps: deps() }, conflicts: [] },
-      {
-        name: "include an accepted Nop, which may still commit as its payload",
-        other: { phase: "accepted", value: "nop", initPayload: payload(2), initDeps: deps() },
-        conflicts: [{ id: y, committed: false }],
-      },
-      {
-        name: "exclude one whose initial deps have the dependency",
-        other: { phase: "preaccepted", deps: deps(x), initPayload: payload(2), initDeps: deps(x) },
-        conflicts: [],
-      },
-      {
-        name: "include one that has the dependency only in this replica's vote",
-        other: { phase: "preaccepted", deps: deps(x), initPayload: payload(2), initDeps: deps() },
-        conflicts: [{ id: y, committed: false }],
-      },
-      {
-        name: "exclude an accepted one whose initial values are unknown",
-        other: { phase: "accepted", value: payload(2), deps: deps() },
-        conflicts: [],
-      },
-      {
-        name: "exclude one whose floor covers the dependency",
-        other: { phase: "committed", value: payload(2), deps: { floor: at(1, 1), explicit: [] } },
-        conflicts: [],
-      },
-    ];
-    for (const { name, other, conflicts } of cases) {
-      test(name, () => {
-        const view = testView([
-          ...voterRecords(self, [link(1, [1, 2, 3])]),
-          ...knowsY,
-          putInstance({ ...blankInstance(epoch(1), y), ...other }),
-          putInstance(record({ ballot: ballot(1, 2) })),
-        ]);
-        assert.deepEqual(stepAcceptor(view, validate(1, 2), limits).reply, { kind: "validateOk", id: x, ballot: ballot(1, 2), conflicts });
-      });
-    }
   });
 });
 

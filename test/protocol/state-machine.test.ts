@@ -1,4 +1,5 @@
 /** One case for each sentence of spec/KEYS.md. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { BUCKETS_PER_HOUR, bucketName } from "../../protocol/conflict.ts";
@@ -7,56 +8,14 @@ import { mayDropRecord } from "../../protocol/idempotency.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import { overlay } from "../../protocol/overlay.ts";
 import { applyEntries } from "../../protocol/state-machine.ts";
-import type {
-  Bytes,
-  Command,
-  CommandResult,
-  Entry,
-  EntryOutcome,
-  Expectation,
-  KeyState,
-  SimpleCommand,
-  SimpleResult,
-  Step,
-} from "../../protocol/types.ts";
+import type { Bytes, Command, CommandResult, Entry, EntryOutcome, KeyState, Step } from "../../protocol/types.ts";
 import { fc } from "../support/fast-check.ts";
 import { type TestView, testView } from "../support/view.ts";
-import { bytes, id, key } from "./arbitrary.ts";
+import { bytes, id } from "./arbitrary.ts";
+import { add, cas, get, is, k, mismatch, remove, set, state, txn, version, written } from "./commands.ts";
 
 const hourMs = 3_600_000;
-const k = key("k");
 const here = id(1, 1);
-const is = (...values: readonly (string | null)[]): Expectation => ({
-  kind: "oneOf",
-  values: values.map((value) => (value === null ? null : bytes(value))),
-});
-const version = (number: number): Expectation => ({ kind: "version", version: number });
-const set = (value: string | null, name = "k"): SimpleCommand => ({
-  kind: "set",
-  key: key(name),
-  value: value === null ? null : bytes(value),
-});
-const cas = (expect: Expectation, value: string | null, name = "k"): SimpleCommand => ({
-  kind: "checkAndSet",
-  key: key(name),
-  expect,
-  newValue: value === null ? null : bytes(value),
-});
-const remove: SimpleCommand = { kind: "delete", key: k };
-const add = (delta: bigint, name = "k"): SimpleCommand => ({ kind: "add", key: key(name), delta });
-const get = (name = "k"): SimpleCommand => ({ kind: "get", key: key(name) });
-const txn = (checks: readonly (readonly [string, Expectation])[], ...commands: readonly SimpleCommand[]): Command => ({
-  kind: "txn",
-  checks: checks.map(([name, expect]) => ({ key: key(name), expect })),
-  commands,
-});
-const written = (number: number): SimpleResult => ({ kind: "written", version: number });
-const state = (value: string | null, number: number): KeyState => ({ value: value === null ? null : bytes(value), version: number });
-const mismatch = (current: string | null, number: number): SimpleResult => ({
-  kind: "expectedValueDoesNotMatch",
-  current: current === null ? null : bytes(current),
-  version: number,
-});
 
 function holding(before: KeyState | null): TestView {
   return testView(before === null ? [] : [{ kind: "value", id: k, record: before }]);
