@@ -133,22 +133,23 @@ describe("coordinator", { concurrency: 4 }, () => {
     withCoordinator([1, 2, 3], "cancel-removal", {}, async ({ cluster, update, settled, handle }) => {
       await settled((await update("addReplica", { ...newMember(4), voter: false })).generation);
       const isLeaving = () => cluster.members.members.find(({ id }) => id === 4)?.leaving;
-      /** The step in progress goes on until the cancellation is accepted. */
-      const cancelled = async () => {
+      /** Starts the removal, and holds the step whose write matches until the cancellation is accepted. */
+      const cancelDuring = async (matches: (next: typeof cluster.members) => boolean) => {
+        let [isHeld, isCancelled] = [false, false];
+        cluster.beforeChange = async (next) => {
+          if (!matches(next)) return;
+          isHeld = true;
+          await until("the cancellation is accepted", () => isCancelled);
+        };
+        await update("removeReplica", { id: 4 });
+        await until("the step is in progress", () => isHeld);
         const { generation } = await update("cancelReconfiguration", {});
-        cluster.consensusMs = 0;
+        isCancelled = true;
         await settled(generation);
-        cluster.consensusMs = 3_000;
       };
-      cluster.consensusMs = 3_000;
-      await update("removeReplica", { id: 4 });
-      await cancelled();
+      await cancelDuring(({ members }) => members.some(({ leaving }) => leaving));
       assert.equal(isLeaving(), false);
-      await update("removeReplica", { id: 4 });
-      const isDropped = async () =>
-        (await handle.describe()).raw.pendingActivities?.some(({ activityType }) => activityType?.name === "dropMember") === true;
-      await until("it is being dropped", isDropped);
-      await cancelled();
+      await cancelDuring(({ removed }) => removed.length > 0);
       assert.deepEqual(cluster.members.removed, [4]);
       const { text = "" } = (await handle.query(messages.history)).find((entry) => entry.text.startsWith("no longer wanted")) ?? {};
       assert.match(text, /dc-4 \(replica 4\)/);

@@ -22,6 +22,8 @@ export type FakeCluster = {
   readonly stores: Map<string, { clusterId: string; replica: number; incarnation: string }>;
   /** Milliseconds that a change of members takes. */
   consensusMs: number;
+  /** Sees what a change of members would write, and delays the change until it resolves. */
+  beforeChange?: (next: Members) => Promise<void>;
   /** Milliseconds that a change of voters takes. */
   changeMs: number;
   /** The number of changes of voters that are refused because too few of the next voters are reachable yet. */
@@ -95,6 +97,7 @@ export function fakeReplica(cluster: FakeCluster, self: number): Replica {
     async changeMembers(change) {
       quorum();
       if (cluster.consensusMs > 0) await new Promise((resolve) => setTimeout(resolve, cluster.consensusMs));
+      await cluster.beforeChange?.(change(cluster.members) ?? cluster.members);
       // Through its text, as the replicas have it: what they cannot read is no members key.
       cluster.members = decodeMembers(encodeMembers(change(cluster.members) ?? cluster.members));
       return cluster.members;
