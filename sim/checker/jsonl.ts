@@ -1,8 +1,6 @@
 /**
- * Histories as text, one JSON object a line: client, op, key, args, result, status, start_ns, end_ns, as lincheck reads
- * and writes it. get, set, delete and check_and_set on values are common to both; ours has add, txn, proposal and
- * conditions on versions too, with args and results as in the public API. Times are written as strings, since
- * nanoseconds do not fit a JSON number.
+ * Histories as text, one JSON object a line: client, op, key, args, result, status, start_ns, end_ns. Args and results are
+ * those of the public API. Times are written as strings, since nanoseconds do not fit a JSON number.
  */
 import { HistoryError, type Operation, type Result, type Value } from "./history.ts";
 
@@ -116,16 +114,16 @@ function readTime(time: unknown): bigint | null {
 
 function writeOperation(operation: Operation): object {
   const { client, op, status, result, startNs, endNs } = operation;
-  const lincheckNames: Partial<Record<Operation["op"], string>> = {
+  const snakeCaseNames: Partial<Record<Operation["op"], string>> = {
     checkAndSet: "check_and_set",
     getLocal: "get_local",
     getOptimistic: "get_optimistic",
   };
   return {
     client,
-    op: lincheckNames[op] ?? op,
+    op: snakeCaseNames[op] ?? op,
     ...("key" in operation ? { key: operation.key } : {}),
-    args: writeDeep(op === "checkAndSet" ? lincheckArgs(operation.args) : (operation.args ?? {})),
+    args: writeDeep(op === "checkAndSet" ? snakeCaseArgs(operation.args) : (operation.args ?? {})),
     ...(result === undefined || result === null || status !== "ok" ? {} : { result: writeDeep(result) }),
     status,
     start_ns: `${startNs}`,
@@ -133,7 +131,7 @@ function writeOperation(operation: Operation): object {
   };
 }
 
-function lincheckArgs(args: object): object {
+function snakeCaseArgs(args: object): object {
   const renamed: Readonly<Record<string, string>> = {
     expectOneOf: "expect_one_of",
     newValue: "new_value",

@@ -147,7 +147,6 @@ function randomExpectation(rng: Rng, { onVersion, negated = 0 }: Shape, state: S
   const guesses: Value[] = [null, "a", "b", "1"];
   const values = rng.chance(0.5) ? [current] : [rng.pick(guesses)];
   const listed = rng.chance(0.3) ? [...values, rng.pick(guesses)] : values;
-  // Without `negated` no number is drawn, so that the histories of oracle.json stay the same.
   return negated > 0 && rng.chance(negated) ? { expectNoneOf: listed } : { expectOneOf: listed };
 }
 
