@@ -1,4 +1,4 @@
-/** The short part of `npm run fuzz -- --cost`. Its limits are ratios and bytes, so they hold on a machine of any speed. */
+/** The short part of `npm run faults -- cost`. Its limits are ratios and bytes, so they hold on a machine of any speed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { routeTargets } from "./cost/routes.ts";

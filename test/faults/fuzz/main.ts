@@ -1,13 +1,12 @@
 /**
- * `npm run fuzz`: fuzzed peer messages and bad requests against a real cluster, with valid traffic beside them.
+ * `npm run faults -- fuzz`: fuzzed peer messages and bad requests against a real cluster, with valid traffic beside them.
  *   --count N      peer messages, half of them forged and half correctly signed; default 10000
  *   --requests N   to the public API; default 1000
  *   --seed N       default: the time          --rate N   of both, a second; default 500
- *   --report FILE  adds the run to this Markdown file and to the JSON beside it
+ *   --report FILE  also appends the result to this file, as a line of JSON
  * SIGINT or SIGTERM ends the current phase, and the report counts what was sent. Exits with code 1 if a check failed.
  */
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { decodeReply } from "../../../protocol/wire/versioned.ts";
 import { readOptions } from "../../../scripts/options.mjs";
@@ -18,7 +17,6 @@ import { type Random, randomOf } from "../../support/mutations.ts";
 import { eventually } from "../../support/wait.ts";
 import { forged, forgeries, path, signed, wholeMessages } from "./messages.ts";
 import { headerOf, sendPeer } from "./peer-port.ts";
-import { addRun, type FuzzRun } from "./report.ts";
 import { badRequest } from "./requests.ts";
 import { startTraffic, type Traffic } from "./traffic.ts";
 
@@ -75,13 +73,13 @@ const cluster = await startCluster({
 try {
   const run = await fuzz(cluster);
   console.log(JSON.stringify(run, null, 1));
-  if (values.report !== undefined) addRun(values.report, run);
+  if (values.report !== undefined) appendFileSync(values.report, `${JSON.stringify(run)}\n`);
   process.exitCode = run.wrong.length === 0 ? 0 : 1;
 } finally {
   await cluster.end();
 }
 
-async function fuzz({ api, pids, view, log, restarted }: TestCluster): Promise<FuzzRun> {
+async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
   const random = randomOf(seed);
   const [one, two] = view.datacenters;
   const peer = new URL(one?.peer ?? "");
@@ -125,8 +123,6 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster): Promise<F
   if (during.failed > 0) wrong.add(`${during.failed} good requests failed`);
   if (accepted > 0) wrong.add(`${accepted} forged messages were accepted`);
   return {
-    date: new Date().toISOString().slice(0, 16),
-    commit: commitOf(),
     seed,
     rate,
     forged: forgedSent,
@@ -227,13 +223,5 @@ function rssMiB(pid: number): number {
     return Math.round(Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024);
   } catch {
     return 0;
-  }
-}
-
-function commitOf(): string {
-  try {
-    return execFileSync("git", ["rev-parse", "--short", "HEAD"], { encoding: "utf8" }).trim();
-  } catch {
-    return "unknown";
   }
 }

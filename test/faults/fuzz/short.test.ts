@@ -1,4 +1,4 @@
-/** Sends hundreds of forged and fuzzed messages to the peer port of a real replica. `npm run fuzz` does so against processes. */
+/** Sends hundreds of forged and fuzzed messages to the peer port of a real replica. `npm run faults -- fuzz` does so against processes. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";

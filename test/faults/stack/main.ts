@@ -1,5 +1,5 @@
 /**
- * `npm run stack`: the whole-stack fault campaign. Exits with code 1 if a run had a violation.
+ * `npm run faults -- stack`: the whole-stack fault campaign. Exits with code 1 if a run had a violation.
  *   --seeds N      how many runs; default 100    --from S   the first seed; default 1
  *   --processes    on real processes, and not in the simulator; it stops at the first violation
  *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus; default redis,redis,redis

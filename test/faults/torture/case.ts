@@ -38,8 +38,6 @@ export type Run = {
 };
 
 export type TortureCase = {
-  /** The number of the fault in the test plan, 1 to 26. */
-  readonly fault: number;
   readonly name: string;
   /** One sentence for the report. */
   readonly what: string;

@@ -1,28 +1,25 @@
 /**
- * `npm run torture`: the fault campaign.
+ * `npm run faults -- torture`: the fault campaign.
  *   --suite NAME, --case NAME   only those (repeatable)    --seed TEXT      of the first run; default: the time
  *   --seconds N                 of faults in each run      --runs N         of each case; default 1
  *   --datacenters 3|5           default: as the case says  --out DIR        of the report; default .epoxy/torture
  *   --param NAME=NUMBER         a size of the cases that have one of this name (repeatable)
  *   --rest-ms N                 the longest rest of a client between two operations: more of it for several campaigns at once
  *   --edge-ms N                 of healthy load before the faults, and again after the healing; default 5000
- *   --sum FILE                  adds each run to this Markdown file and to the JSON beside it
- *   --figures FILE              writes what each run measured into this Markdown file and the JSON beside it
+ *   --sum FILE, --figures FILE  also appends the Markdown report to this file
  *   --list                      shows what there is
  * Ends with code 1 where a run failed.
  */
 import { execFileSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { appendFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { readOptions } from "../../../scripts/options.mjs";
 import type { TortureCase } from "./case.ts";
 import { startTortureCluster, type TortureCluster } from "./cluster.ts";
-import { addToFigures } from "./figures-file.ts";
-import { lineOf, writeReport } from "./report.ts";
+import { lineOf, markdownOf, writeReport } from "./report.ts";
 import type { Result } from "./result.ts";
 import { runCase } from "./run.ts";
-import { addToSum } from "./sum.ts";
 
 const values = readOptions(import.meta.url, {
   suite: { type: "string", multiple: true },
@@ -62,9 +59,9 @@ const wanted = suites
 
 if (values.list || wanted.length === 0) {
   for (const { suite, cases } of suites)
-    for (const { name, fault, what, seconds, params = {} } of cases) {
+    for (const { name, what, seconds, params = {} } of cases) {
       const sizes = Object.entries(params).map(([param, value]) => `, ${param}=${value}`);
-      console.log(`${suite} ${name} (fault ${fault}, ${seconds} s${sizes.join("")}): ${what}`);
+      console.log(`${suite} ${name} (${seconds} s${sizes.join("")}): ${what}`);
     }
   process.exitCode = wanted.length === 0 ? 2 : 0;
 } else {
@@ -107,8 +104,6 @@ async function campaign(): Promise<number> {
           params,
         });
         results.push(result);
-        if (values.sum !== undefined) addToSum(values.sum, commit, result);
-        if (values.figures !== undefined) addToFigures(values.figures, commit, result);
         console.log(lineOf(result));
         for (const violation of result.violations) console.log(`  ${violation.slice(0, 3_000).replaceAll("\n", "\n    ")}`);
         // Replace a cluster after a violation, or the next run would report it again.
@@ -119,6 +114,7 @@ async function campaign(): Promise<number> {
   } finally {
     if (cluster !== null) await cluster.end();
   }
+  for (const file of [values.sum, values.figures]) if (file !== undefined) appendFileSync(file, markdownOf(commit, results));
   const failed = results.filter(({ violations }) => violations.length > 0).length;
   console.log(`${results.length} runs, ${failed} failed; the report is in ${values.out}`);
   return failed === 0 ? 0 : 1;

@@ -29,10 +29,10 @@ export function lineOf(result: Result): string {
   const rates = `${before.okPerSecond}/${during.okPerSecond}/${after.okPerSecond} ok/s`;
   const healed = healMs === null ? "not healed" : `healed in ${(healMs / 1000).toFixed(1)} s`;
   const verdict = violations.length === 0 ? "passed" : `FAILED (${violations.length})`;
-  return `${verdict} ${result.case} (fault ${result.fault}, ${result.datacenters} datacenters, seed ${result.seed}): ${total("ok")} ok, ${total("fail")} fail, ${total("info")} info, ${rates}, ${healed}, ${result.spans.length} faults`;
+  return `${verdict} ${result.case} (${result.datacenters} datacenters, seed ${result.seed}): ${total("ok")} ok, ${total("fail")} fail, ${total("info")} info, ${rates}, ${healed}, ${result.spans.length} faults`;
 }
 
-function markdownOf(commit: string, results: readonly Result[]): string {
+export function markdownOf(commit: string, results: readonly Result[]): string {
   const failed = results.filter(({ violations }) => violations.length > 0);
   const sum = (figure: (result: Result) => number) => results.reduce((total, result) => total + figure(result), 0);
   const slowest = results.reduce((most, { healMs }) => Math.max(most, healMs ?? Infinity), 0);
@@ -45,7 +45,7 @@ function markdownOf(commit: string, results: readonly Result[]): string {
     "",
     "Rates are ok responses a second before, during and after the faults. Gap: the longest time without an ok response, at the datacenters where it was longest and shortest.",
     "",
-    "| # | fault | case | DCs | seed | faults | ok / fail / info | ok/s | p50 ms | p99 ms | gap s | heal s | verdict |",
+    "| # | suite | case | DCs | seed | faults | ok / fail / info | ok/s | p50 ms | p99 ms | gap s | heal s | verdict |",
     "| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |",
     ...results.map(rowOf),
     "",
@@ -71,7 +71,7 @@ function rowOf(result: Result, index: number): string {
   const total = (kind: "ok" | "fail" | "info") => before[kind] + during[kind] + after[kind];
   const cells = [
     index + 1,
-    result.fault,
+    result.suite,
     result.case,
     result.datacenters,
     result.seed,

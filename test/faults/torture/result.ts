@@ -6,7 +6,6 @@ import type { Figures } from "./figures.ts";
 export type Result = Figures & {
   readonly suite: string;
   readonly case: string;
-  readonly fault: number;
   readonly what: string;
   readonly datacenters: number;
   readonly seed: string;

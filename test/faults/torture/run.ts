@@ -155,7 +155,6 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
   return {
     suite,
     case: torture.name,
-    fault: torture.fault,
     what: torture.what,
     datacenters: cluster.datacenters.length,
     seed,

@@ -1,4 +1,4 @@
-/** Six faults of the plan, each once or twice, one after the other on one cluster; `npm run torture` has all of them and more time. */
+/** Six faults of the plan, each once or twice, one after the other on one cluster; `npm run faults -- torture` has all of them and more time. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { TortureCase } from "./case.ts";

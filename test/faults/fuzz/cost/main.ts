@@ -1,5 +1,5 @@
 /**
- * `npm run fuzz -- --cost`: grows every field of every route, multiplexed request, peer message and file to its limit. It reports work and
+ * `npm run faults -- cost`: grows every field of every route, multiplexed request, peer message and file to its limit. It reports work and
  * memory that grow faster than the input and the response, and the longest block of the event loop.
  *   --only PATTERN   the targets whose names match this regular expression
  *   --quick          small inputs only, as in `npm run test:slow`
@@ -9,7 +9,7 @@ import { readOptions } from "../../../../scripts/options.mjs";
 import { fileTargets } from "./files.ts";
 import { peerTargets } from "./peers.ts";
 import { routeTargets } from "./routes.ts";
-import { BLOCK_MS_GOAL, search } from "./search.ts";
+import { SLOW_BLOCK_MS, search } from "./search.ts";
 
 const { only, quick } = readOptions(import.meta.url, {
   cost: { type: "boolean" },
@@ -24,7 +24,7 @@ console.log("longest block   runs  target");
 for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
   for (const target of (await targetsOf(t)).filter(({ name }) => new RegExp(only).test(name))) {
     const { runs, blockMs, blockedBy, findings: found } = await search(target, quick);
-    const isSlow = blockMs > BLOCK_MS_GOAL;
+    const isSlow = blockMs > SLOW_BLOCK_MS;
     console.log(`${blockMs.toFixed(0).padStart(10)} ms ${String(runs).padStart(6)}  ${target.name}${isSlow ? `  SLOW ${blockedBy}` : ""}`);
     for (const finding of found) console.log(`    FINDING ${finding}`);
     targets++;
@@ -33,5 +33,5 @@ for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
   }
   for (const end of endings.splice(0).reverse()) await end();
 }
-console.log(`${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${BLOCK_MS_GOAL} ms`);
+console.log(`${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${SLOW_BLOCK_MS} ms`);
 process.exitCode = findings > 0 || targets === 0 ? 1 : 0;

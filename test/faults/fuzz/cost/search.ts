@@ -43,7 +43,7 @@ const GROWTH_MAX = 2.75;
 /** Any request may load a few dozen values. The allowance for each byte covers many small commands, which are the dearest input. */
 const ALLOCATED_MAX = { base: 192 * MiB, perByte: 2_000 };
 const ERROR_BYTES_MAX = 8 * 1024;
-export const BLOCK_MS_GOAL = 250;
+export const SLOW_BLOCK_MS = 250;
 /** A suspicious cost counts only if the cheapest of this many runs has it. */
 const REPEATS = 3;
 
@@ -125,7 +125,7 @@ async function climb(field: Field, shape: Shape, sizes: readonly number[]): Prom
     if (problem !== null) {
       found = (await sample(field, shape, size, REPEATS)) ?? found;
       problem = problemOf(found, await smaller(REPEATS));
-    } else if (found.blockMs > Math.max(BLOCK_MS_GOAL, report.blockMs)) {
+    } else if (found.blockMs > Math.max(SLOW_BLOCK_MS, report.blockMs)) {
       // The first run may have included compilation, or the collection of earlier garbage.
       found = (await sample(field, shape, size)) ?? found;
     }

@@ -6,7 +6,6 @@ import { readyAgain } from "../faults.ts";
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 21,
     name: "two-builds",
     what: "one datacenter after the other is restarted from a newer build, then from the older one again",
     seconds: 40,

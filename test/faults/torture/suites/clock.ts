@@ -12,14 +12,12 @@ type Wrong = {
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 12,
     name: "clock-wrong",
     what: "the clock of one datacenter after the other jumps by an hour, runs at double speed, jumps to and fro, or shows 1970",
     seconds: 40,
     inject: (run) => inTurn(run, (datacenter) => wrong(run, datacenter, run.rng.pick(kinds), "serves")),
   },
   {
-    fault: 12,
     name: "clock-wrong-signed",
     what: "the same where peers sign their messages: 40 s off is nothing, beyond a minute the others refuse it until it is right again",
     seconds: 40,

@@ -9,14 +9,12 @@ import { inTurn, readyAgain } from "../faults.ts";
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 5,
     name: "log-cut",
     what: "the log of one Redis ends in a torn write that was never acknowledged",
     seconds: 20,
     inject: (run) => inTurn(run, (datacenter) => torn(run, datacenter)),
   },
   {
-    fault: 5,
     name: "log-zeroed",
     what: "the log of one Redis ends in zeros: Redis does not start until they are truncated",
     seconds: 20,
@@ -30,7 +28,6 @@ export const cases: readonly TortureCase[] = [
       ),
   },
   {
-    fault: 5,
     name: "structure-bit",
     what: "one bit of the log's structure is turned: Redis does not start, until it is turned back",
     seconds: 20,
@@ -40,7 +37,6 @@ export const cases: readonly TortureCase[] = [
       ),
   },
   {
-    fault: 5,
     name: "value-bit",
     what: "one bit of a value is flipped, which Redis loads without an error: the value is not served",
     seconds: 30,

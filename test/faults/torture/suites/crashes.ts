@@ -9,14 +9,12 @@ import { down, inTurn, powerLoss, readyAgain, redisFolder, restartAll, some } fr
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 1,
     name: "kill-server",
     what: "kill -9 of one server after the other, each back after up to 3 s",
     seconds: 40,
     inject: (run) => inTurn(run, (datacenter) => down(run, "server killed", [datacenter], run.rng.between(0, 3_000), "server")),
   },
   {
-    fault: 1,
     name: "kill-two-servers",
     what: "kill -9 of two servers of five at once",
     datacenters: 5,
@@ -25,14 +23,12 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, () => down(run, "two servers killed", some(run, 2), run.rng.between(0, 5_000), "server")),
   },
   {
-    fault: 1,
     name: "kill-all-servers",
     what: "kill -9 of all servers at once",
     seconds: 40,
     inject: (run) => inTurn(run, () => down(run, "all servers killed", run.cluster.datacenters, run.rng.between(0, 1_000), "server")),
   },
   {
-    fault: 2,
     name: "kill-at-step",
     what: "a server ends itself at a chosen step of the protocol, and is back at once",
     seconds: 40,
@@ -51,14 +47,12 @@ export const cases: readonly TortureCase[] = [
     },
   },
   {
-    fault: 3,
     name: "kill-redis",
     what: "kill -9 of one Redis after the other, the server staying up",
     seconds: 40,
     inject: (run) => inTurn(run, (datacenter) => down(run, "Redis killed", [datacenter], run.rng.between(0, 3_000), "redis")),
   },
   {
-    fault: 24,
     name: "power-loss",
     what: "every process of every datacenter killed at once, each log truncated to its last sync",
     seconds: 40,
@@ -66,7 +60,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, () => powerLoss(run)),
   },
   {
-    fault: 24,
     name: "power-loss-everysec",
     what: "the same with appendfsync everysec, each log truncated to its length a second before: the campaign must detect the loss",
     seconds: 1,

@@ -15,7 +15,6 @@ const stepsMin = 2;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 19,
     name: "driver-killed",
     what: "the worker that changes the voters is killed at each step of it, and is back after a second",
     seconds: 600,

@@ -15,7 +15,6 @@ const secret = new Secret(peerSecret);
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 14,
     name: "forged-messages",
     what: "well-formed peer messages that are unsigned or wrongly signed, and rightly signed ones with votes that are nobody's",
     seconds: 20,

@@ -14,14 +14,12 @@ const json = { "content-type": "application/json" };
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 13,
     name: "garbage-to-peers",
     what: "garbage, malformed messages, messages of another cluster, absurd sizes and slow bodies on the peer port",
     seconds: 20,
     inject: (run) => inTurn(run, (datacenter) => run.fault("garbage", [datacenter], () => toPeerPort(run, datacenter))),
   },
   {
-    fault: 15,
     name: "bad-requests",
     what: "requests that are not as documented on the public API",
     seconds: 20,

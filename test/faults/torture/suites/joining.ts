@@ -20,7 +20,6 @@ const downMs = 1_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 20,
     name: "join-with-keys",
     what: "a datacenter joins one that holds many keys; then another joins, while each of its processes and of its source's is killed once",
     datacenters: 1,

@@ -12,7 +12,6 @@ const graceMs = 5_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 26,
     name: "holder-killed",
     what: "the process that holds a lock is killed or stopped, again and again, and one at another datacenter gets the lock",
     seconds: 1,

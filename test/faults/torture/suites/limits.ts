@@ -16,7 +16,6 @@ const knowsWithinMs = 5_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 7,
     name: "disk-full",
     what: "the disk of one Redis after the other is full, until it gets more space",
     seconds: 30,
@@ -24,21 +23,18 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, (datacenter) => diskFull(run, datacenter)),
   },
   {
-    fault: 8,
     name: "redis-full",
     what: "one Redis after the other may use hardly more memory than it does, for 3 to 8 s",
     seconds: 40,
     inject: (run) => inTurn(run, (datacenter) => full(run, datacenter)),
   },
   {
-    fault: 8,
     name: "redis-evicts",
     what: "one Redis after the other may evict keys: a server that detects this at its start does not serve",
     seconds: 20,
     inject: (run) => inTurn(run, (datacenter) => evicts(run, datacenter)),
   },
   {
-    fault: 22,
     name: "rolling-restart",
     what: "the worker, server and Redis of one datacenter after the other are stopped gracefully, and started again",
     seconds: 40,

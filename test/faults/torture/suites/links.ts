@@ -6,14 +6,12 @@ import type { FaultProfile } from "../proxy.ts";
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 10,
     name: "one-cut-off",
     what: "one datacenter after the other is partitioned for 2 to 6 s, with dropped messages or refused connections",
     seconds: 40,
     inject: (run) => inTurn(run, (datacenter) => partition(run, "partitioned", [datacenter], run.rng.between(2_000, 6_000))),
   },
   {
-    fault: 10,
     name: "two-and-three",
     what: "two datacenters of five are partitioned from three",
     datacenters: 5,
@@ -22,7 +20,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, () => partition(run, "two partitioned", some(run, 2), run.rng.between(2_000, 6_000))),
   },
   {
-    fault: 10,
     name: "bridge",
     what: "of five datacenters two pairs cannot reach each other, and the fifth reaches both",
     datacenters: 5,
@@ -38,7 +35,6 @@ export const cases: readonly TortureCase[] = [
       }),
   },
   {
-    fault: 10,
     name: "all-apart",
     what: "every link is down for 2 to 5 s",
     seconds: 40,
@@ -48,7 +44,6 @@ export const cases: readonly TortureCase[] = [
       ),
   },
   {
-    fault: 10,
     name: "one-way",
     what: "one datacenter receives messages, but its own are lost",
     seconds: 40,
@@ -60,7 +55,6 @@ export const cases: readonly TortureCase[] = [
       ),
   },
   {
-    fault: 10,
     name: "flapping",
     what: "one datacenter is partitioned and healed every 0.2 to 2 s",
     seconds: 40,
@@ -77,7 +71,6 @@ export const cases: readonly TortureCase[] = [
   shaky("lost-replies", "requests arrive, but of the replies every third is lost", {}, { loss: 0.33 }),
   shaky("doubled", "every third message arrives twice, in any order", { duplication: 0.33, delayMs: [0, 50] }),
   {
-    fault: 11,
     name: "old-messages",
     what: "messages are kept, and sent again seconds later, after their receiver was killed and is back",
     seconds: 40,
@@ -92,7 +85,6 @@ export const cases: readonly TortureCase[] = [
 
 function shaky(name: string, what: string, there: Partial<FaultProfile>, back: Partial<FaultProfile> = there): TortureCase {
   return {
-    fault: 11,
     name,
     what,
     seconds: 30,

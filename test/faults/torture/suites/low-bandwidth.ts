@@ -12,7 +12,6 @@ const backWithinMs = 90_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 10,
     name: "narrow-line",
     what: "a voter is partitioned while values of a megabyte are written and another datacenter joins, and returns over a low-bandwidth link",
     seconds: 1,

@@ -7,9 +7,8 @@ import { watchGrowth } from "../growth.ts";
 import { requestVote, untilVotes } from "../members.ts";
 
 export const cases: readonly TortureCase[] = [
-  { fault: 23, name: "mixed", what: "a random mix at three datacenters", seconds: 45, inject: mix },
+  { name: "mixed", what: "a random mix at three datacenters", seconds: 45, inject: mix },
   {
-    fault: 23,
     name: "mixed-of-five",
     what: "a random mix at five datacenters, two of them bad at once",
     datacenters: 5,
@@ -18,7 +17,6 @@ export const cases: readonly TortureCase[] = [
     inject: mix,
   },
   {
-    fault: 25,
     name: "soak",
     what: "an hour of light load with a fault of the mix each minute: memory, Redis, its log and descriptors stay as they are",
     seconds: 3_600,

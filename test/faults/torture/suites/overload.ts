@@ -11,14 +11,12 @@ const hotInFlightMax = 8;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 16,
     name: "overload",
     what: "the cluster gets four times the load that it can handle, up to a tenth of it on one key",
     seconds: 20,
     inject: (run) => run.fault("overload", [], () => overload(run)),
   },
   {
-    fault: 17,
     name: "one-key",
     what: "three more clients at every datacenter write one key without a rest",
     seconds: 60,

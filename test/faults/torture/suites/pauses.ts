@@ -11,7 +11,6 @@ const lengthMs = (run: Run) => run.rng.between(1_000, run.param("longestMs"));
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 9,
     name: "pause-server",
     what: "one server after the other is paused for up to longestMs",
     seconds: 40,
@@ -19,7 +18,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, (datacenter) => paused(run, "server paused", [datacenter], lengthMs(run), "server")),
   },
   {
-    fault: 9,
     name: "pause-datacenter",
     what: "a server and its Redis are paused together",
     seconds: 40,
@@ -27,7 +25,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, (datacenter) => paused(run, "datacenter paused", [datacenter], lengthMs(run), "server", "redis")),
   },
   {
-    fault: 6,
     name: "pause-redis",
     what: "one Redis after the other is paused for up to longestMs, its server is not",
     seconds: 40,
@@ -35,7 +32,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => inTurn(run, (datacenter) => paused(run, "Redis paused", [datacenter], lengthMs(run), "redis")),
   },
   {
-    fault: 6,
     name: "slow-disk",
     what: "the disk of one Redis after the other takes 20 to 500 ms for each sync",
     seconds: 40,

@@ -17,7 +17,6 @@ const changeMsMax = 120_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 20,
     name: "grow-and-shrink",
     what: "four datacenters are added to three at once, serve, and are removed at once",
     seconds: 1,
@@ -27,7 +26,6 @@ export const cases: readonly TortureCase[] = [
     inject: growAndShrink,
   },
   {
-    fault: 20,
     name: "replace-dead",
     what: "one of three is lost for good, and a new one takes its place",
     seconds: 1,
@@ -37,7 +35,6 @@ export const cases: readonly TortureCase[] = [
     inject: replaceDead,
   },
   {
-    fault: 20,
     name: "replace-all",
     what: "each of three is replaced, one after the other, the coordinator's first",
     seconds: 1,
@@ -47,7 +44,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => serving(run, () => replaceAll(run)),
   },
   {
-    fault: 20,
     name: "pause-over-distance",
     what: "a datacenter's vote is taken and given again and again, with every message between datacenters oneWayMs on its way",
     seconds: 1,

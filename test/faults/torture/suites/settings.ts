@@ -14,7 +14,6 @@ const SAVE_DELAY_US = 200_000;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 3,
     name: "redis-as-deployed",
     what: "the default user of each Redis is disabled, as in deploy/redis, and then all of them are restarted repeatedly",
     seconds: 30,
@@ -28,7 +27,6 @@ export const cases: readonly TortureCase[] = [
     },
   },
   {
-    fault: 24,
     name: "power-loss-in-first-log",
     what: "the power fails while Redis writes its first append-only file, which a server that has just started must not vote on",
     datacenters: 1,

@@ -9,7 +9,6 @@ const victim = 3;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 4,
     name: "redis-emptied",
     what: "the Redis of one datacenter comes back empty: its replica must not vote",
     seconds: 10,
@@ -18,7 +17,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => refused(run, "Redis emptied", async (folder) => rmSync(join(folder, "appendonlydir"), { recursive: true })),
   },
   {
-    fault: 4,
     name: "redis-put-back",
     what: "the Redis of one datacenter comes back with data that is some seconds old: its replica must not vote",
     seconds: 10,

@@ -27,7 +27,6 @@ const restMsMax = 200;
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 18,
     name: "temporal-stopped-joining",
     what: "datacenters join and leave, each with Temporal killed at another step, and back only after stopSeconds",
     seconds: 1,
@@ -39,7 +38,6 @@ export const cases: readonly TortureCase[] = [
     inject: (run) => serving(run, () => joining(run)),
   },
   {
-    fault: 18,
     name: "temporal-stopped-changing",
     what: "the voters are changed again and again, each time with Temporal killed at another step, and back only after stopSeconds",
     seconds: 1,

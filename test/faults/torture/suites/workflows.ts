@@ -11,7 +11,6 @@ const json = { "content-type": "application/json" };
 
 export const cases: readonly TortureCase[] = [
   {
-    fault: 18,
     name: "temporal-away",
     what: "Temporal is killed as a datacenter is being added, and comes back after 5 s",
     seconds: 10,
@@ -27,7 +26,6 @@ export const cases: readonly TortureCase[] = [
       ),
   },
   {
-    fault: 19,
     name: "workers-killed",
     what: "workers are killed again and again as a datacenter is being added",
     seconds: 20,
@@ -46,7 +44,6 @@ export const cases: readonly TortureCase[] = [
       }),
   },
   {
-    fault: 20,
     name: "add-and-remove",
     what: "a fourth datacenter is added and removed again",
     seconds: 20,
