@@ -87,6 +87,7 @@ async function readPage(
   if (maxAgeMs === null) return { result: await admit(() => replica.list(input)) };
   return readBounded(deps, admission, {
     timeoutMs: input.timeoutMs,
+    isPage: true,
     local: (timeoutMs) => replica.listIfFresh({ ...input, timeoutMs }, maxAgeMs),
     linearizable: (timeoutMs) => replica.list({ ...input, read: "linearizable", timeoutMs }),
   });

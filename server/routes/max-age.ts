@@ -37,6 +37,8 @@ type BoundedRead<T> = {
   readonly timeoutMs: number;
   /** The number of keys, for admission control. */
   readonly commands?: number;
+  /** Whether it reads a page of a list, of which only a few are read at once. */
+  readonly isPage?: boolean;
   /** Null if the store is not known to be fresh enough. */
   local(timeoutMs: number): Promise<T | null>;
   linearizable(timeoutMs: number): Promise<T>;
@@ -46,11 +48,13 @@ type BoundedRead<T> = {
 export async function readBounded<T>(
   { clock }: Pick<AppDeps, "clock">,
   admission: Admission,
-  { timeoutMs, commands = 1, local, linearizable }: BoundedRead<T>,
+  { timeoutMs, commands = 1, isPage = false, local, linearizable }: BoundedRead<T>,
 ): Promise<{ readonly result: T; readonly read: Served }> {
   const startMs = clock.monotonicMs();
-  const result = await admission.run(() => local(timeoutMs), { cost: "cheap", commands });
+  const leftMs = () => Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
+  const result = await (isPage
+    ? admission.readPage(() => local(leftMs()))
+    : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
   if (result !== null) return { result, read: "local" };
-  const leftMs = Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
-  return { result: await admission.run(() => linearizable(leftMs), { cost: "shared", commands }), read: "linearizable" };
+  return { result: await admission.run(() => linearizable(leftMs()), { cost: "shared", commands }), read: "linearizable" };
 }

@@ -7,6 +7,7 @@ import { virtualServer } from "../support/virtual-servers.ts";
 describe("admission control bounds the pages that are read from the local store", () => {
   const urls = [
     "/v1/kv?prefix=a",
+    "/v1/kv?prefix=a&maxAgeMs=60000",
     "/console/keys",
     "/console/key?key=a",
     "/console/key/history?key=a",
@@ -18,6 +19,9 @@ describe("admission control bounds the pages that are read from the local store"
       const cluster = await formed(t, { datacenters: 1 });
       const { replica, store } = cluster.process(1);
       await cluster.propose(1, set("a", "1"));
+      // The first read with a bounded age starts the barriers, and later ones are local.
+      await replica.readIfFresh("a", 60_000, 1_000);
+      await virtualClock.sleep(2_000);
       cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(100);
       const { app } = await virtualServer(t, { replica, store, inFlightMax: 40 });
       const startMs = virtualClock.monotonicMs();
