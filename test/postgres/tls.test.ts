@@ -18,6 +18,7 @@ const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
 const file = (name: string) => join(folder, name);
 const [ca, wrongCa, missing] = ["ca.pem", "wrong-ca.pem", "missing.pem"].map(file);
 const clientFiles = { PGSSLCERT: file("client.pem"), PGSSLKEY: file("client-key.pem") };
+const systemCas = { PGSSLROOTCERT: "system", SSL_CERT_FILE: ca };
 /** Its certificate names only 127.0.0.1. */
 let server: TestPostgres;
 
@@ -97,6 +98,9 @@ for (const [name, given, expected] of [
   ["a certificate that does not name PGHOST is refused", { host: "", query: verifyFull, env: { PGHOST: "localhost" } }, OTHER_NAME],
   ["sslrootcert=system trusts SSL_CERT_FILE", { query: "sslrootcert=system", env: { SSL_CERT_FILE: ca } }, TLS],
   ["sslrootcert=system trusts no private CA by itself", { query: "sslrootcert=system" }, UNTRUSTED],
+  ["PGSSLMODE=require verifies with the system's CAs", { env: { PGSSLMODE: "require", PGSSLROOTCERT: "system" } }, UNTRUSTED],
+  ["require trusts the system's CAs", { query: "sslmode=require", env: systemCas }, TLS],
+  ["require checks the name with the system's CAs", { host: "localhost", query: "sslmode=require", env: systemCas }, OTHER_NAME],
   ["a + in a path is a +", { query: `sslrootcert=${file("a+b/ca.pem")}` }, TLS],
   ["a + in a path is a space if only that file exists", { query: `sslrootcert=${file("c+d/ca.pem")}` }, TLS],
   ["a Unix socket needs no TLS", { host: "", query: `sslmode=require&host=${file("sockets")}` }, PLAIN],

@@ -93,9 +93,10 @@ function tlsOf(query: ReadonlyMap<string, string>): PostgresTls | null {
   const hasOwnCa = caFile !== null && caFile !== SYSTEM_CAS;
   if (!hasOwnCa && (inUrl === "verify-ca" || (inUrl === "require" && root !== undefined)))
     throw refused("would accept any certificate of a public CA: give your own CA's file in sslrootcert, or use sslmode=verify-full");
-  if (mode === "verify-full" || (mode === "verify-ca" && !hasOwnCa)) return { mode: "verify-full", caFile, ...client };
   // As in libpq, `require` verifies the certificate if there is a CA file.
-  const verifiesCa = mode === "verify-ca" || (mode === "require" && hasOwnCa && (inUrl ?? inEnvironment) === "require");
+  const verifiesCa = mode === "verify-ca" || (caFile !== null && (inUrl ?? inEnvironment) === "require");
+  // Anyone can get a certificate from a public CA, so only the host name makes that check meaningful.
+  if (mode === "verify-full" || (verifiesCa && !hasOwnCa)) return { mode: "verify-full", caFile, ...client };
   return verifiesCa ? { mode: "verify-ca", caFile, ...client } : { mode, caFile: null, ...client };
 }
 
