@@ -9,6 +9,8 @@ import { fixedLimits } from "../../../../protocol/limits.ts";
 import { certificatesIn, markerProblem, pemText } from "../../../../server/access/pem.ts";
 import { checkBackup } from "../../../../server/backup/read.ts";
 import { CONFIG_FILE_FIELDS, readConfigFile } from "../../../../server/settings/config-file.ts";
+import { readSecrets } from "../../../../server/settings/saved-secrets.ts";
+import { createSecretVariables } from "../../../../server/settings/secret-variables.ts";
 import type { Target } from "./search.ts";
 import { toJson } from "./shapes.ts";
 
@@ -29,6 +31,16 @@ async function readImport(file: Buffer): Promise<void> {
 function readConfig(file: Buffer): void {
   const problems: string[] = [];
   readConfigFile("file", () => file, problems);
+  if (problems.length > 0) throw new Error(problems.join("\n"));
+}
+
+function readSecretFile(variable: string, file: Buffer): void {
+  const problems: string[] = [];
+  const [environment, readFile] = [{ [variable]: "file" }, () => file];
+  readSecrets(
+    { environment, file: {}, readFile, secrets: createSecretVariables(environment, readFile, problems) },
+    { problems, warnings: [] },
+  );
   if (problems.length > 0) throw new Error(problems.join("\n"));
 }
 
@@ -73,6 +85,7 @@ export function fileTargets(): Target[] {
   const entry = { key: "a", value: { base64: "MQ==" }, version: 1 };
   const member = { name: "a", peerUrl: "http://a.test", apiUrl: "http://a.test" };
   const tokens = [{ scope: "read", prefix: "a", file: "a" }];
+  const secrets = [`${"a".repeat(64)}\n#`];
   return [
     targetOf("import of Epoxy", readImport, ['{"key":"', [{ ...entry, lease }]]),
     targetOf("import of Consul", readImport, ["[", [[{ key: "a", flags: 0, value: "MQ==", namespace: "a" }]]]),
@@ -84,6 +97,8 @@ export function fileTargets(): Target[] {
       [head, { ...entry, lease: { id: lease, ttlMs: 1 } }],
     ]),
     targetOf("config", readConfig, ['{"name":', [{ [CONFIG_FILE_FIELDS[0] as string]: "a", replicas: [member], tokens }]]),
+    targetOf("tokens", (file) => readSecretFile("EPOXY_ADMIN_TOKEN_FILE", file), secrets),
+    targetOf("peer secrets", (file) => readSecretFile("EPOXY_PEER_SECRET_FILE", file), secrets),
     targetOf("region matrix", (file) => parseMatrix(file.toString()), [[{ "a-b": 1, c: { d: 1 } }]]),
     targetOf("certificates", readCertificates, ["-----BEGIN CERTIFICATE-----\n"]),
   ];
