@@ -35,7 +35,11 @@ export type Propose = (input: ProposeInput) => Promise<ProposeResult>;
 export type ReadMode = "linearizable" | "local" | "optimistic";
 
 /** Wraps the step of a read that loads the value from the store. It may delay that step, or fail the read by throwing. */
-export type Throttle = (load: () => Promise<KeyState>) => Promise<KeyState>;
+export type Throttle = {
+  (load: () => Promise<KeyState>): Promise<KeyState>;
+  /** Deduplicates the peer queries of the optimistic reads in one request. Throttling those would add round trips. */
+  readonly peerQueries?: Map<string, Promise<KeyState | null>>;
+};
 
 export type ListInput = {
   readonly prefix: string;

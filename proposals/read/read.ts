@@ -6,7 +6,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts";
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
-import type { Frontier, Key, KeyState } from "../../protocol/types.ts";
+import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts";
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
@@ -206,7 +206,21 @@ async function readOptimistic(ctx: Context, cache: OptimisticCache, key: Key, th
   const { self } = requireIdentity(ctx);
   const others = (currentLink(ctx)?.voters ?? []).filter((id) => id !== self);
   if (others.length === 0) return local;
-  const found = await quorumCall<KeyState>(ctx, {
+  const name = `${local.version} ${key}`;
+  const query = throttle.peerQueries?.get(name) ?? queryPeers(ctx, others, key, local);
+  throttle.peerQueries?.set(name, query);
+  const found = await query;
+  // The peers may have replied that this replica was removed.
+  if (found === null) assertVoter(ctx);
+  if (found === null || found.value === null) return local;
+  // Not cached, because the lease may expire while this replica is partitioned.
+  if (found.lease === undefined) cache.add(key, found);
+  return found;
+}
+
+/** The first value that is newer than `local`, `local` if no peer has one, or null after the timeout. */
+function queryPeers(ctx: Context, others: readonly ReplicaId[], key: Key, local: KeyState): Promise<KeyState | null> {
+  return quorumCall<KeyState>(ctx, {
     to: others,
     request: { kind: "kvGet", key },
     timeoutMs: ctx.limits.optimisticReadMs,
@@ -218,10 +232,4 @@ async function readOptimistic(ctx: Context, cache: OptimisticCache, key: Key, th
       return absent === others.length ? local : null;
     },
   });
-  // The peers may have replied that this replica was removed.
-  if (found === null) assertVoter(ctx);
-  if (found === null || found.value === null) return local;
-  // Not cached, because the lease may expire while this replica is partitioned.
-  if (found.lease === undefined) cache.add(key, found);
-  return found;
 }

@@ -27,6 +27,21 @@ export function createReadBudget(responseBytesMax: number): ReadBudget {
   /** Shared by all reads that fail, since capturing a stack costs more than a read. */
   let refusal: EpoxyError | undefined;
   const refuse = () => (refusal ??= responseTooLarge(responseBytesMax));
+  const throttle: Throttle = async (load) => {
+    if (loading < READ_TOGETHER.least) loading++;
+    else await new Promise<void>((resume) => waiting.push(resume));
+    try {
+      if (bytesLeft < 0) throw refuse();
+      const state = await load();
+      bytesLeft -= state.value?.length ?? 0;
+      return state;
+    } finally {
+      // The next in line takes over this slot.
+      const resume = waiting.shift();
+      if (resume === undefined) loading--;
+      else resume();
+    }
+  };
   return {
     responseBytesMax,
     spendKeys(count) {
@@ -37,21 +52,7 @@ export function createReadBudget(responseBytesMax: number): ReadBudget {
       bytesLeft -= bytes;
       return bytesLeft >= 0;
     },
-    async throttle(load) {
-      if (loading < READ_TOGETHER.least) loading++;
-      else await new Promise<void>((resume) => waiting.push(resume));
-      try {
-        if (bytesLeft < 0) throw refuse();
-        const state = await load();
-        bytesLeft -= state.value?.length ?? 0;
-        return state;
-      } finally {
-        // The next in line takes over this slot.
-        const resume = waiting.shift();
-        if (resume === undefined) loading--;
-        else resume();
-      }
-    },
+    throttle: Object.assign(throttle, { peerQueries: new Map() }),
   };
 }
 
