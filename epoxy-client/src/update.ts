@@ -43,7 +43,7 @@ export function createUpdate({ readKey, put, delete: remove }: Operations, timeo
    * that is absent from the start is created without one, unless `lease` is given.
    * @throws NothingHappened `leaseNotFound` if that lease has expired or was revoked
    * @throws NothingHappened `preconditionFailed` if other clients changed the key during every attempt
-   * @throws OutcomeUnknown if the new value may have been written: read the key before you repeat the call
+   * @throws OutcomeUnknown if the new value may have been written, or may still be. Repeating the call can then apply the change twice
    */
   return async function update<Next extends Bytes | WireBytes | null>(
     key: Bytes | WireBytes,

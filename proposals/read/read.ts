@@ -1,4 +1,4 @@
-/** Reads write nothing to the log and delay no write: PROPOSAL "Reading". */
+/** The read modes: PROPOSAL "Reading". A read adds nothing to the log, unless a busy counter makes it fall back to a proposal. */
 
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { parseCounter } from "../../protocol/counter.ts";

@@ -9,7 +9,7 @@ import { runGroup } from "./process-group.mjs";
 /** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
 
 /** Only against a test that hangs, for example because of an open handle. It fails, and the next ones still run. */
-const timeoutMs = 30 * 60_000;
+const timeoutMs = 30 * 60_000 * Math.ceil(Number(process.env["EPOXY_TEST_TIMEOUT_SCALE"]) || 1);
 
 /**
  * @param {import("./plan.mjs").Stage} stage

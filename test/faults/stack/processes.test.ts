@@ -1,11 +1,12 @@
 /** One short run of the whole-stack campaign on real processes, with Redis and PostgreSQL. `npm run faults -- stack --processes` runs more. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { scaled } from "../../support/wait.ts";
 import { startTortureCluster } from "../torture/cluster.ts";
 import { runOnProcesses } from "./processes/run.ts";
 import { createTally } from "./tally.ts";
 
-test("the whole stack keeps its promises under faults and across a restore", { timeout: 1_200_000 }, async (t) => {
+test("the whole stack keeps its promises under faults and across a restore", { timeout: scaled(600_000) }, async (t) => {
   const cluster = await startTortureCluster(3, { stores: ["redis", "postgres", "redis"] });
   t.after(() => cluster.end());
   const tally = createTally();

@@ -1,6 +1,7 @@
 /** Six faults of the plan, each once or twice, one after the other on one cluster; `npm run faults -- torture` has all of them and more time. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { scaled } from "../../support/wait.ts";
 import type { TortureCase } from "./case.ts";
 import { startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { lineOf } from "./report.ts";
@@ -29,7 +30,7 @@ describe("faults under load", () => {
   after(() => cluster.end());
 
   for (const name of wanted) {
-    test(name, { timeout: 300_000 }, async (t) => {
+    test(name, { timeout: scaled(300_000) }, async (t) => {
       const torture = { ...(all.find((each) => each.name === name) as TortureCase), restMsMax };
       const result = await runCase(cluster, { suite: "short", torture, seed, phases });
       t.diagnostic(lineOf(result));
