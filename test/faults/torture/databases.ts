@@ -1,8 +1,10 @@
 /** The PostgreSQL and Citus databases of a campaign's cluster. Epoxy reaches each through a proxy, as the ordinary role that owns it. */
+
 import { inspectPostgres } from "../../../proposals/store/postgres/inspect.ts";
 import { startCitus } from "../../support/citus.ts";
 import { startPostgres, type TestPostgres } from "../../support/postgres.ts";
 import { type PostgresProxy, startPostgresProxy } from "../../support/postgres-proxy.ts";
+import { scaled } from "../../support/wait.ts";
 
 export type Database = {
   /** For the tally: its kind, and its position in the list of stores. */
@@ -16,7 +18,7 @@ export type Database = {
   stop(): Promise<void>;
 };
 
-const DROP_TIMEOUT_MS = 180_000;
+const DROP_TIMEOUT_MS = scaled(90_000);
 
 export async function startDatabase(kind: "postgres" | "citus", position: number): Promise<Database> {
   const { url, port, nodes, stop } = kind === "citus" ? await citus() : await postgres();

@@ -1,14 +1,15 @@
 /** Datacenters that come and go in a campaign. */
+
 import { apiUrl, peerUrl } from "../../../cli/dev/layout.ts";
 import { bodyOf } from "../../support/api.ts";
-import { eventually } from "../../support/wait.ts";
+import { eventually, scaled } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 
 const headers = { "content-type": "application/json" };
 /** The server beside the driver races it to the last steps, and wins about six times in seven. */
 const changesMax = 40;
 /** Beyond it a change hangs. */
-const changeMsMax = 120_000;
+const changeMsMax = scaled(120_000);
 /** Sends requests to a datacenter other than the coordinator's, if there is one. */
 const contact = ({ cluster }: Run) => (cluster.datacenters.length > 3 ? 2 : 1);
 

@@ -1,9 +1,10 @@
 /** One case on a running cluster: healthy load, its faults, healed load, last reads from everywhere, then the verdict. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { createRng } from "../../../sim/random.ts";
 import type { Api } from "../../support/api.ts";
 import { createRecorder } from "../../support/recorder.ts";
-import { eventually } from "../../support/wait.ts";
+import { eventually, scaled } from "../../support/wait.ts";
 import type { Run, Span, TortureCase } from "./case.ts";
 import { serversOf, type TortureCluster } from "./cluster.ts";
 import { figuresOf } from "./figures.ts";
@@ -14,7 +15,7 @@ import { countersAt, gaugeAt } from "./scrape.ts";
 import { lostWrites, sameEverywhere, verify } from "./verdict.ts";
 
 /** The time allowed from the end of the last fault until every datacenter is ready. A slower run is abandoned. */
-const readyMsMax = 60_000;
+const readyMsMax = scaled(60_000);
 export type Phases = {
   readonly healthyMs: number;
   readonly faultsMs: number;

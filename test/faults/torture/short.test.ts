@@ -14,7 +14,7 @@ import { cases as stores } from "./suites/stores.ts";
 /** The last one leaves a cluster without a datacenter: the others begin with three. */
 const wanted = ["kill-at-step", "kill-redis", "pause-server", "one-cut-off", "loss", "redis-emptied"];
 /** The campaign allows 15 s. Here a slow machine must not look like a fault. */
-const phases = { healthyMs: 500, faultsMs: 1_000, healedMs: 500, healedWithinMs: 60_000, respondsWithinMs: 60_000 };
+const phases = { healthyMs: 500, faultsMs: 1_000, healedMs: 500, healedWithinMs: scaled(60_000), respondsWithinMs: scaled(60_000) };
 /** A longer think time than in the campaign, because other tests share the CPU. */
 const restMsMax = 100;
 // A fixed seed keeps this test repeatable; the campaign covers others. With it, a server crashes just after sending a pre-accept, which

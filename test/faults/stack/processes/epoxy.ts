@@ -1,11 +1,13 @@
 /** Runs a command of `epoxy` against a campaign's cluster. */
+
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { launcher } from "../../../../cli/package-root.ts";
 import { killAtExit } from "../../../support/leftovers.ts";
+import { scaled } from "../../../support/wait.ts";
 
 /** Guards against a hang only. All processes of a cluster may be starting meanwhile. */
-export const COMMAND_MS = 540_000;
+export const COMMAND_MS = scaled(180_000);
 
 /** @throws Error with `code` and `stderr`, unless the command exits with 0 */
 export function epoxy(...args: string[]): Promise<{ readonly stdout: string; readonly stderr: string }> {

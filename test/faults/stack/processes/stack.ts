@@ -1,4 +1,5 @@
 /** Real processes as a `Stack`: servers, workers, Temporal, and Redis or PostgreSQL with the files of deploy/. */
+
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl } from "../../../../cli/dev/layout.ts";
@@ -8,7 +9,7 @@ import type { Agent } from "../../../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../../../epoxy-client/src/runtime.ts";
 import { createAgent } from "../../../../epoxy-client/src/undici-agent.ts";
 import type { Rng } from "../../../../sim/random.ts";
-import { eventually } from "../../../support/wait.ts";
+import { eventually, scaled } from "../../../support/wait.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
@@ -18,7 +19,7 @@ import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
 import { checkStores } from "./stores.ts";
 
 /** Guards against a hang only. */
-const READY_MS = 180_000;
+const READY_MS = scaled(90_000);
 
 export function createProcessStack(
   cluster: TortureCluster,
