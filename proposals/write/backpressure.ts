@@ -36,7 +36,8 @@ export function createBackpressure(ctx: Context): Backpressure {
       const old = named.filter((id) => (namedMs.get(id) as number) < beforeMs);
       // Another process of this replica may have executed them.
       tx.need(() => old.map((id) => ({ kind: "instance", id: instanceName(id) })));
-      return old.findLast((id) => getInstance(tx, id)?.executed === false) ?? null;
+      // All are read, so that one failed validation finds every stale one in the cache. Otherwise each would cost an attempt.
+      return old.filter((id) => getInstance(tx, id)?.executed === false).at(-1) ?? null;
     },
   };
 }

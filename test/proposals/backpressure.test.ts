@@ -1,9 +1,14 @@
 /** PROPOSAL 53c: which requests an overdue instance holds back, and for how long. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { applyWrites } from "../../proposals/core/context.ts";
+import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
+import { createBackpressure } from "../../proposals/write/backpressure.ts";
+import { instanceName } from "../../protocol/ids.ts";
+import { putInstance } from "../../protocol/instance.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, set } from "../support/virtual-cluster.ts";
+import { codeOf, formed, set } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const { sleep } = virtualClock;
@@ -119,4 +124,31 @@ test("a held-back write fails at once when its server stops", async (t) => {
   await cluster.process(1).stop();
   assert.deepEqual(await Promise.all([first, held]), ["outcomeUnknown", "notReady"]);
   assert.ok(virtualClock.monotonicMs() - startMs < 5_000);
+});
+
+test("a submit needs one rerun, however many of its overdue dependencies another server has executed", async (t) => {
+  const cluster = await formed(t);
+  const ids = [];
+  for (let i = 0; i <= cluster.limits.transactionAttempts; i++) ids.push((await cluster.propose(1, set("hot", "v"))).instance);
+  const records = await cluster.process(1).store.read("instance", ids.map(instanceName));
+  const disk = createMemoryDisk();
+  const [own, other] = ["own", "other"].map((processId) => openMemoryStore({ disk, processId }));
+  await own.transact((tx) =>
+    applyWrites(
+      tx,
+      records.map((record) => putInstance({ ...record, executed: false })),
+    ),
+  );
+  await other.transact((tx) => applyWrites(tx, records.map(putInstance)));
+
+  const backpressure = createBackpressure({
+    clock: virtualClock,
+    limits: cluster.limits,
+    executed: new Set(),
+    identity: { replica: null },
+  });
+  backpressure.submitted({ explicit: ids });
+  await sleep(OVERDUE_MS);
+  assert.equal(await own.transact((tx) => backpressure.overdue(tx, { explicit: ids }, virtualClock.monotonicMs())), null);
+  assert.equal(own.stats().lostRaces, 1);
 });
