@@ -43,7 +43,7 @@ export type Clients = {
 const LEAST_REST_MS = 0.001;
 /** Some retries are so late that hours of idempotency records have been closed since the first attempt. */
 const LATE_MS = 12_000;
-/** Simulated hours pass in one jump. For this long afterwards, a datacenter may still report the earlier time. */
+/** Simulated hours pass in one jump. For this long afterwards, a datacenter may still go by its peers' earlier heartbeats. */
 const TIME_REFRESH_MS = 5_000;
 
 export function startClients(deps: ClientDeps): Clients {
@@ -120,12 +120,12 @@ async function call({ world, workload }: ClientDeps, process: Process, operation
   const { request } = operation;
   const { replica } = process;
   const { timeoutMs } = workload;
-  const { passedMs } = world;
+  const startMs = world.schedule.nowMs();
   const refuseOld = (ids: readonly InstanceId[]) => {
     operation.response = { kind: "refused", code: "idempotencyKeyExpired" };
     world.coverage.count("idempotency key", "hour over");
     const timeFetchedMs = request.kind === "propose" ? request.timeFetchedMs : undefined;
-    const isNew = timeFetchedMs === undefined ? passedMs === world.passedMs : world.hoursPassedAtMs < timeFetchedMs - TIME_REFRESH_MS;
+    const isNew = world.hoursPassedAtMs < (timeFetchedMs ?? startMs) - TIME_REFRESH_MS;
     if (isNew) violate(world, "I13", `a new request was refused as too old: #${operation.number}`, ids);
   };
   try {

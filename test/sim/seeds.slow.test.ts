@@ -32,6 +32,10 @@ test("a dead holder does not retry its lease grant", async () => {
   assert.equal(violation, null);
 });
 
+test("a request that is timestamped by the heartbeats from before a jump of all clocks may expire", async () => {
+  assert.equal((await runSeed({ seed: 20_210, replicas: 3, operations: 20, load: true })).violation, null);
+});
+
 test("progress is not checked while a machine is still suspended", async () => {
   assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
 });

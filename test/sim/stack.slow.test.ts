@@ -1,4 +1,4 @@
-/** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run stack` runs more. */
+/** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run faults -- stack` runs more. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runMemorySeed } from "../faults/stack/sim/memory.ts";
@@ -8,7 +8,7 @@ import { createTally } from "../faults/stack/tally.ts";
 test("the real client, routes and replicas keep their promises under faults", async () => {
   const tally = createTally();
   for (let seed = 1; seed <= 8; seed++)
-    assert.equal((await runStackSeed(seed, tally.count)).violation, null, `npm run stack -- --seeds 1 --from ${seed} --trace`);
+    assert.equal((await runStackSeed(seed, tally.count)).violation, null, `npm run faults -- stack --seeds 1 --from ${seed} --trace`);
   for (const what of [
     "history: ok",
     "burst: fail",
