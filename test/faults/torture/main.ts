@@ -37,7 +37,7 @@ const values = readOptions(import.meta.url, {
   list: { type: "boolean", default: false },
 });
 const edgeMs = Number(values["edge-ms"]);
-if (!Number.isFinite(edgeMs) || edgeMs < 0) throw new Error(`--edge-ms ${values["edge-ms"]}: a number from 0 is wanted`);
+if (!Number.isFinite(edgeMs) || edgeMs < 0) refuse(`--edge-ms ${values["edge-ms"]}: a number from 0 is wanted`);
 /** The time allowed from the end of the last fault until every datacenter serves linearizable reads. */
 const healedWithinMs = 15_000;
 /** A busy key may wait for the recovery of what a lost datacenter has begun there; every client of a datacenter may wait for such a key. */
@@ -46,12 +46,15 @@ const respondsWithinMs = 10_000;
 const params = Object.fromEntries(
   values.param.map((each) => {
     const [name = "", value] = each.split("=");
-    if (!Number.isFinite(Number(value ?? "none"))) throw new Error(`--param ${each}: NAME=NUMBER is wanted`);
+    if (!Number.isFinite(Number(value ?? "none"))) refuse(`--param ${each}: NAME=NUMBER is wanted`);
     return [name, Number(value)];
   }),
 );
 const rest = values["rest-ms"] === undefined ? {} : { restMsMax: Number(values["rest-ms"]) };
 const suites = await loadSuites();
+for (const name of values.suite ?? []) if (!suites.some(({ suite }) => suite === name)) refuse(`There is no suite "${name}": see --list`);
+for (const name of values.case ?? [])
+  if (!suites.some(({ cases }) => cases.some((each) => each.name === name))) refuse(`There is no case "${name}": see --list`);
 const wanted = suites
   .filter(({ suite }) => values.suite === undefined || values.suite.includes(suite))
   .flatMap(({ suite, cases }) => cases.map((torture) => ({ suite, torture })))
@@ -66,6 +69,11 @@ if (values.list || wanted.length === 0) {
   process.exitCode = wanted.length === 0 ? 2 : 0;
 } else {
   process.exitCode = await campaign();
+}
+
+function refuse(message: string): never {
+  console.error(message);
+  process.exit(2);
 }
 
 async function campaign(): Promise<number> {

@@ -19,7 +19,7 @@ export const cases: readonly TortureCase[] = [
   },
   {
     name: "clock-wrong-signed",
-    what: "the same where peers sign their messages: 40 s off is nothing, beyond a minute the others refuse it until it is right again",
+    what: "the same where peers sign their messages: an offset of 40 s is tolerated, and beyond a minute the others refuse the datacenter",
     seconds: 40,
     signed: true,
     inject: (run) =>

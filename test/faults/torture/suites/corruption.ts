@@ -29,11 +29,11 @@ export const cases: readonly TortureCase[] = [
   },
   {
     name: "structure-bit",
-    what: "one bit of the log's structure is turned: Redis does not start, until it is turned back",
+    what: "one bit of the log's structure is flipped: Redis does not start, until it is flipped back",
     seconds: 20,
     inject: (run) =>
       inTurn(run, (datacenter) =>
-        refusedByRedis(run, datacenter, "a bit of the log's structure turned", (log) => flipBit(log, structureAt(run, log), 0x40)),
+        refusedByRedis(run, datacenter, "a bit of the log's structure flipped", (log) => flipBit(log, structureAt(run, log), 0x40)),
       ),
   },
   {
@@ -83,11 +83,11 @@ async function valueBit(run: Run, datacenter: number): Promise<void> {
   const { cluster, recorder, rng } = run;
   const api = cluster.api(datacenter);
   const key = `${run.prefix}bit/${rng.id()}`;
-  const value = `to be turned ${rng.id()}`;
+  const value = `to be flipped ${rng.id()}`;
   const written = await recorder.set(`dc-${datacenter}.bit`, api, key, value);
   if (written.status !== "ok") return;
   const read = (mode: "local" | "linearizable") => recorder.get(`dc-${datacenter}.bit`, api, key, mode);
-  await run.fault("a bit of a value turned", [datacenter], async () => {
+  await run.fault("a bit of a value flipped", [datacenter], async () => {
     await sleep(500);
     await cluster.kill(datacenter, "server", "worker", "redis");
     const log = logOf(run, datacenter);
@@ -100,7 +100,7 @@ async function valueBit(run: Run, datacenter: number): Promise<void> {
       await sleep(250);
     }
     const found = cluster.log(`${cluster.place(datacenter).name}-server`);
-    run.count("bits of values turned");
+    run.count("bits of values flipped");
     run.count("found by their checksum", found.includes("its checksum is wrong") ? 1 : 0);
     run.count("reads of such a value that succeeded", succeeded);
     if (!(await api.isReady())) {
