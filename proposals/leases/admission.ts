@@ -5,6 +5,7 @@ import type { Ports } from "../ports.ts";
 import type { LeaseAdmission } from "../write/propose.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { KeyCounts } from "./key-counts.ts";
+import { createKeyVisitor } from "./key-visitor.ts";
 import { refuseUnstorableLeases } from "./permissions.ts";
 
 const NEVER_GRANTED = "0".repeat(32) as LeaseId;
@@ -17,17 +18,21 @@ type Dependencies = {
 
 export function createLeaseAdmission(ports: Pick<Ports, "store" | "permissions">, parts: Dependencies): LeaseAdmission {
   const isForeign = ({ lease }: Attach) => !lease.startsWith(parts.cluster.leasePrefix());
+  const visitKeys = createKeyVisitor(ports.store);
   return {
     usesLeases,
     checkPermissions: (commands, timeoutMs) => refuseUnstorableLeases(ports, commands, timeoutMs),
     checkLimits: (commands) => checkLimits(parts, commands),
     async withoutForeignLeases(commands) {
-      const keys = [...new Set(attachesOf(commands).flatMap((command) => (isForeign(command) ? [command.key] : [])))];
-      if (keys.length === 0) return commands;
-      const states = await ports.store.read("value", keys);
-      const stateOf = new Map(keys.map((key, i) => [key, states[i]]));
-      const replace = <C extends Command | SimpleCommand>(command: C): C | Attach =>
-        command.kind === "attach" && isForeign(command) ? onlyAsRewrite(command, stateOf.get(command.key) ?? null) : command;
+      const foreign = attachesOf(commands).filter(isForeign);
+      if (foreign.length === 0) return commands;
+      const byKey = new Map<Key, Attach[]>(foreign.map(({ key }) => [key, []]));
+      for (const command of foreign) byKey.get(command.key)?.push(command);
+      const replacements = new Map<Command | SimpleCommand, Attach>();
+      await visitKeys([...byKey.keys()], (key, state) => {
+        for (const command of byKey.get(key) ?? []) replacements.set(command, onlyAsRewrite(command, state));
+      });
+      const replace = <C extends Command | SimpleCommand>(command: C): C | Attach => replacements.get(command) ?? command;
       return commands.map((command) =>
         command.kind === "txn" ? { ...command, commands: command.commands.map(replace) } : replace(command),
       );

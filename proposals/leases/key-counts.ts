@@ -1,6 +1,7 @@
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Key, LeaseId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
+import { createKeyVisitor } from "./key-visitor.ts";
 
 /** Estimates how many keys each lease has: the last count from the store, plus the keys that this process has attached since. */
 export type KeyCounts = {
@@ -16,13 +17,17 @@ export type KeyCounts = {
 export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits">): KeyCounts {
   /** The least recently used lease is first. */
   const counts = new Map<LeaseId, number>();
+  const visitKeys = createKeyVisitor(store);
   return {
     async add(lease, keys) {
       let count = counts.get(lease) ?? 0;
       let added = keys.length;
       if (count >= limits.leaseKeysMax) {
         // LEASES step 3a. Below the limit, every key counts as new, which saves this read.
-        added = (await store.read("value", [...new Set(keys)])).filter((state) => state?.lease !== lease).length;
+        added = 0;
+        await visitKeys([...new Set(keys)], (_key, state) => {
+          if (state?.lease !== lease) added++;
+        });
         if (added === 0) return;
         count = (await store.leaseKeys(lease, { after: null, limit: limits.leaseKeysMax })).length;
       }

@@ -1,7 +1,7 @@
 /** Admission control. An overloaded server sheds some requests at once, instead of serving all of them too late. */
 
 import type { Clock } from "../../proposals/ports.ts";
-import { createSemaphore } from "../../proposals/store/semaphore.ts";
+import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Guard } from "../access/guards.ts";
 import { type Refusal, sendError } from "./errors.ts";

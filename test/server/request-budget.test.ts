@@ -24,18 +24,22 @@ const proposal = (commands: readonly object[]) => ({ method: "POST", path: "/v1/
 const gets = times(3, () => ({ kind: "get", key: "large" }));
 
 /** One datacenter in which the key `large` has 1 MiB. Reads find that value under `large/…` too, which saves writing gigabytes. */
-async function datacenter(t: TestContext) {
-  const cluster = await formed(t, { datacenters: 1 });
+async function datacenter(t: TestContext, limits = {}) {
+  const cluster = await formed(t, { datacenters: 1, limits });
   const { replica, store } = cluster.process(1);
   const commands = [{ kind: "set", key: "large" as Key, value: Buffer.alloc(MiB, "x") }] as const;
   await replica.propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
   const [large] = await store.read("value", ["large"]);
-  const work = { loadedMiB: 0, keys: 0, serialized: 0 };
+  const work = { loadedMiB: 0, loadingMiB: 0, peakMiB: 0, keys: 0, serialized: 0 };
   const { read } = store;
   (store as { read: Store["read"] }).read = (async (kind, ids) => {
     if (kind === "value") work.keys += ids.filter((id) => id !== "").length;
     if (kind !== "value" || !ids[0]?.startsWith("large")) return read(kind, ids);
     work.loadedMiB += ids.length;
+    work.loadingMiB += ids.length;
+    work.peakMiB = Math.max(work.peakMiB, work.loadingMiB);
+    await virtualClock.sleep(1);
+    work.loadingMiB -= ids.length;
     return ids.map(() => large);
   }) as Store["read"];
   const { app, url } = await virtualServer(t, { replica, store });
@@ -138,6 +142,26 @@ test("the results of read-only proposals share the budget, and an executed write
     lines.map(({ status, body }) => [status, (body.current ?? body.results.at(-1).value).length]),
     [...times(4, () => [200, MiB]), [412, MiB]],
   );
+});
+
+describe("the checks of leased writes load a bounded number of values at once", () => {
+  for (const name of ["a lease of another cluster", "a full lease"]) {
+    test(name, async (t) => {
+      const { app, work, multiplex } = await datacenter(t, name === "a full lease" ? { leaseKeysMax: 1 } : {});
+      let lease = "1".repeat(32);
+      const setAll = (keys: string[]) => proposal(keys.map((key) => ({ kind: "set", key, value: "", lease })));
+      if (name === "a full lease") {
+        lease = (await app.inject({ method: "POST", url: "/v1/leases", payload: { ttlMs: 60_000 } })).json().id;
+        await multiplex([setAll(["first"])]);
+      }
+      const { lines } = await multiplex(times(8, (part) => setAll(times(200, (at) => `large/${part}/${at}`))));
+      assert.deepEqual(
+        new Set(lines.flatMap(({ body }) => body.error?.code ?? body.results.map(({ error }) => error))),
+        new Set([name === "a full lease" ? "tooLarge" : "leaseNotFound"]),
+      );
+      assert.ok(work.peakMiB <= 128, `${work.peakMiB} MiB`);
+    });
+  }
 });
 
 test("the client resends the reads that exceed the budget, and every call succeeds", async (t) => {
