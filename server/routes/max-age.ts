@@ -1,5 +1,7 @@
 /** Reads with a bounded age: the parameter `maxAgeMs`, and the choice between the local store and a linearizable read. */
 import { Type } from "typebox";
+import { storeTimeout } from "../../proposals/read/read.ts";
+import { within } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Admission } from "../http/admission.ts";
@@ -52,9 +54,16 @@ export async function readBounded<T>(
 ): Promise<{ readonly result: T; readonly read: Served }> {
   const startMs = clock.monotonicMs();
   const leftMs = () => Math.max(1, timeoutMs - (clock.monotonicMs() - startMs));
-  const result = await (isPage
-    ? admission.readPage(() => local(leftMs()))
-    : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
+  // A page may be queued behind others with later deadlines.
+  const readPage = async (): Promise<T | null> => {
+    let isExpired = false;
+    const reading = admission.readPage(async () => (isExpired ? null : { page: await local(leftMs()) }));
+    const read = await within(clock, timeoutMs, reading);
+    if (read !== null) return read.page;
+    isExpired = true;
+    throw storeTimeout();
+  };
+  const result = await (isPage ? readPage() : admission.run(() => local(timeoutMs), { cost: "cheap", commands }));
   if (result !== null) return { result, read: "local" };
   return { result: await admission.run(() => linearizable(leftMs()), { cost: "shared", commands }), read: "linearizable" };
 }

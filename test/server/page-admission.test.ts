@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { formed, set } from "../support/virtual-cluster.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 import { virtualServer } from "../support/virtual-servers.ts";
 
 describe("admission control bounds the pages that are read from the local store", () => {
@@ -33,4 +33,24 @@ describe("admission control bounds the pages that are read from the local store"
       assert.ok(last.ms - first.ms >= 100, `${first.ms} and ${last.ms} ms`);
     });
   }
+});
+
+test("a list with maxAgeMs keeps its deadline while it is queued behind other pages", async (t) => {
+  const cluster = await formed(t, { datacenters: 1 });
+  const { replica, store } = cluster.process(1);
+  await replica.readIfFresh("a", 60_000, 1_000);
+  await virtualClock.sleep(2_000);
+  cluster.datacenter(1).hooks.latency = () => virtualClock.sleep(1_000);
+  const listIfFresh = t.mock.fn(replica.listIfFresh);
+  const { app } = await virtualServer(t, { replica: { ...replica, listIfFresh }, store });
+  const url = "/v1/kv?prefix=a&maxAgeMs=60000";
+  const others = Promise.all(Array.from({ length: 32 }, () => app.inject(url)));
+  await until("all slots are taken", () => listIfFresh.mock.callCount() === 32);
+  const startMs = virtualClock.monotonicMs();
+  const response = await app.inject({ url, headers: { "epoxy-timeout-ms": "100" } });
+  const tookMs = virtualClock.monotonicMs() - startMs;
+  await others;
+  assert.equal(response.json().error.code, "notReady");
+  assert.ok(tookMs < 200, `${tookMs} ms`);
+  assert.equal(listIfFresh.mock.callCount(), 32, "no page is read after its deadline");
 });
