@@ -134,7 +134,7 @@ export const forgetDeleted = withClient<{ readonly yes?: boolean }>(async ({ cli
  * Accepts a list, a request, or the edited output of `epoxy members --json`. The last one is refused if another change was made since it
  * was printed.
  */
-function desiredOf(parsed: Readonly<Record<string, unknown>>): object {
+export function desiredOf(parsed: Readonly<Record<string, unknown>>): object {
   if (Array.isArray(parsed)) return { replicas: parsed };
   if (parsed["clusterId"] === undefined) return parsed;
   const { replicas, reconfiguration } = parsed as unknown as ClusterResponse;

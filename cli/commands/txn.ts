@@ -12,15 +12,20 @@ import { printProposal } from "./print-proposal.ts";
 const FIELDS = ["checks", "commands", "kind"];
 
 export const txn = withClient<{ readonly idempotencyKey?: string }>(async ({ client, options, json }, [file = "-"]) => {
-  const parsed = await readJson(file);
+  const { checks, commands } = txnOf(await readJson(file));
+  const response = await client.txn({ checks, commands }, { idempotencyKey: options.idempotencyKey });
+  return printProposal(response, json, checks);
+});
+
+/** @throws UsageError */
+export function txnOf(parsed: Readonly<Record<string, unknown>>): Required<Pick<TxnJson, "checks" | "commands">> {
   // If a misspelt "checks" were ignored, the commands would be executed without any check.
   const unknown = Object.keys(parsed).find((name) => !Array.isArray(parsed) && !FIELDS.includes(name));
   if (unknown !== undefined) throw new UsageError(`the transaction has a field that is not known: ${unknownName(unknown, FIELDS)}`);
   if (!Array.isArray(parsed["commands"])) throw new UsageError('a transaction is {"checks":[…],"commands":[…]}');
   const { checks = [], commands } = parsed as unknown as TxnJson;
-  const response = await client.txn({ checks, commands }, { idempotencyKey: options.idempotencyKey });
-  return printProposal(response, json, checks);
-});
+  return { checks, commands };
+}
 
 /** @throws CommandError, UsageError */
 export async function readJson(file: string): Promise<Record<string, unknown>> {
@@ -28,6 +33,11 @@ export async function readJson(file: string): Promise<Record<string, unknown>> {
   const bytes = await readInput(file).catch((error: unknown) => {
     throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`);
   });
+  return parseObject(name, bytes);
+}
+
+/** @throws UsageError */
+export function parseObject(name: string, bytes: Buffer): Record<string, unknown> {
   let parsed: unknown;
   try {
     parsed = parseJson(decodeText(bytes));

@@ -1,6 +1,8 @@
 /** A target for each parser of files. Each gets its format with grown fields, and as grown text. */
 import { setImmediate } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
+import { desiredOf } from "../../../../cli/commands/members.ts";
+import { parseObject, txnOf } from "../../../../cli/commands/txn.ts";
 import { EntryDecoder } from "../../../../input/entries.ts";
 import { jsonValuesOf } from "../../../../input/json-values.ts";
 import { uncompressed } from "../../../../input/uncompressed.ts";
@@ -99,6 +101,15 @@ export function fileTargets(): Target[] {
     targetOf("config", readConfig, ['{"name":', [{ [CONFIG_FILE_FIELDS[0] as string]: "a", replicas: [member], tokens }]]),
     targetOf("tokens", (file) => readSecretFile("EPOXY_ADMIN_TOKEN_FILE", file), secrets),
     targetOf("peer secrets", (file) => readSecretFile("EPOXY_PEER_SECRET_FILE", file), secrets),
+    targetOf("txn", (file) => txnOf(parseObject("file", file)), [
+      '{"commands":',
+      [{ checks: [{ key: "a", expectOneOf: ["1"] }], commands: [{ kind: "set", key: "a", value: "1" }] }],
+    ]),
+    targetOf("members set", (file) => desiredOf(parseObject("file", file)), [
+      "[",
+      [[member]],
+      [{ clusterId: lease, replicas: [member], reconfiguration: { generation: 1 } }],
+    ]),
     targetOf("region matrix", (file) => parseMatrix(file.toString()), [[{ "a-b": 1, c: { d: 1 } }]]),
     targetOf("certificates", readCertificates, ["-----BEGIN CERTIFICATE-----\n"]),
   ];
