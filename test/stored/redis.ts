@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
 import { silentLog } from "../server/fake-replica.ts";
 import { startRedis } from "../support/redis.ts";
-import { until } from "../support/wait.ts";
 import type { Database } from "./datacenters.ts";
 
 /** A dump is one append-only file of commands, which every Redis reads. */
@@ -18,9 +18,8 @@ export async function startDatabase(): Promise<Database> {
     async dump() {
       const client = new Redis(url);
       await client.bgrewriteaof();
-      await until("it is written", async () =>
-        /aof_rewrite_in_progress:0[\s\S]*aof_rewrite_scheduled:0/.test(await client.info("persistence")),
-      );
+      // Polls by itself, because make.ts runs this file in older checkouts, which lack support/wait.ts.
+      while (!/aof_rewrite_in_progress:0[\s\S]*aof_rewrite_scheduled:0/.test(await client.info("persistence"))) await sleep(20);
       client.disconnect();
       return readFileSync(join(files, readdirSync(files).find((name) => name.includes(".base.")) as string));
     },
