@@ -247,7 +247,8 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
     cluster.datacenters.every(({ suspended }) => suspended.untilMs <= world.schedule.nowMs()) &&
     cluster.drivers.some((driver) => driver.settled && !driver.stopped) &&
     members(cluster, observer).every(({ replica }) => replica?.epoch === observer.ledger.chain.at(-1)?.epoch);
-  if (load !== null) await verifyProgress({ world, load, voters: () => voters(cluster, observer), isSettled });
+  if (load !== null)
+    await verifyProgress({ world, load, voters: () => voters(cluster, observer), mirrors: observer.ledger.mirrors, isSettled });
   await settled;
   await awaitLeaseExpiry(world, cluster, observer);
   const voting = cluster.datacenters.filter(

@@ -5,6 +5,7 @@ import type { Operation } from "../history.ts";
 import type { OpenLoop } from "../open-loop.ts";
 import { short } from "../trace.ts";
 import { pause, violate, type World, within } from "../world.ts";
+import type { Mirror } from "./ledger.ts";
 
 /** The time that the cluster gets after the last fault and the last change of members. */
 const GRACE_MS = 5_000;
@@ -20,14 +21,19 @@ type Dependencies = {
   readonly world: World;
   readonly load: OpenLoop;
   readonly voters: () => readonly SimDatacenter[];
+  readonly mirrors: ReadonlyMap<number, Mirror>;
   /** Whether what outlasts the faults is over: suspensions of machines, changes of members and snapshot transfers. */
   readonly isSettled: () => boolean;
 };
 
 /** Called when the faults end. Stops the load once it is done. */
-export async function verifyProgress({ world, load, voters, isSettled }: Dependencies): Promise<void> {
+export async function verifyProgress({ world, load, voters, mirrors, isSettled }: Dependencies): Promise<void> {
   load.resetClocks();
   while (world.violation === null && !isSettled()) await pause(world, TICK_MS);
+  await awaitBackoff(
+    world,
+    voters().flatMap(({ number }) => mirrors.get(number) ?? []),
+  );
   const roundTripMs = load.roundTripMs();
   const boundMs = ROUND_TRIPS_MAX * roundTripMs;
   const fromMs = world.schedule.nowMs() + GRACE_MS;
@@ -59,4 +65,17 @@ export async function verifyProgress({ world, load, voters, isSettled }: Depende
     await pause(world, TICK_MS);
   }
   load.stop();
+}
+
+/** Recoveries that the faults interrupted repeatedly are in exponential backoff (PROPOSAL 65), which can outlast the grace period. */
+async function awaitBackoff(world: World, mirrors: readonly Mirror[]): Promise<void> {
+  const records = mirrors.flatMap(({ instances }) => [...instances.values()]);
+  let retried = records.filter(({ phase, ballot }) => phase !== "committed" && ballot.counter > 1);
+  // Jitter adds up to a half.
+  const untilMs = world.schedule.nowMs() + 1.5 * world.limits.recoverBackoffMsMax;
+  while (world.violation === null && world.schedule.nowMs() < untilMs) {
+    retried = retried.filter(({ id }) => !mirrors.some(({ instances }) => instances.get(id)?.phase === "committed"));
+    if (retried.length === 0) return;
+    await pause(world, TICK_MS);
+  }
 }

@@ -36,6 +36,10 @@ test("a request that is timestamped by the heartbeats from before a jump of all 
   assert.equal((await runSeed({ seed: 20_210, replicas: 3, operations: 20, load: true })).violation, null);
 });
 
+test("progress resumes after the backoff of a recovery that the faults interrupted repeatedly", async () => {
+  assert.equal((await runSeed({ seed: 1, operations: 60 })).violation, null);
+});
+
 test("progress is not checked while a machine is still suspended", async () => {
   assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
 });
