@@ -1,6 +1,6 @@
 /**
  * Decides when it is this process's turn to recover an undecided instance (PROPOSAL 63 to 65). An instance is tracked from when it is first
- * seen undecided until a sweep no longer finds it so. All times are of this process's monotonic clock, and begin anew after a restart.
+ * seen undecided until a sweep no longer finds it so. All times are of this process's monotonic clock, and are reset by a restart.
  * Turns only keep recoveries from preempting each other: ballots make them safe at any time.
  */
 import { compareBallots } from "../../protocol/ballot.ts";
