@@ -36,7 +36,7 @@ export type ReadMode = "linearizable" | "local" | "optimistic";
 
 /** Wraps the step of a read that loads the value from the store. It may delay that step, or fail the read by throwing. */
 export type Throttle = {
-  (load: () => Promise<KeyState>): Promise<KeyState>;
+  <State extends KeyState | null>(load: () => Promise<State>): Promise<State>;
   /** Deduplicates the peer queries of the optimistic reads in one request. Throttling those would add round trips. */
   readonly peerQueries?: Map<string, Promise<KeyState | null>>;
 };

@@ -28,6 +28,7 @@ import type { Ports } from "./ports.ts";
 import { createReadIndexBatcher } from "./read/batch.ts";
 import { type BoundedReader, createBoundedReader } from "./read/bounded.ts";
 import { awaitAllWrites } from "./read/list.ts";
+import { createLocalReader } from "./read/local.ts";
 import { createOptimisticCache } from "./read/optimistic-cache.ts";
 import { createPeriodicBarrier, type PeriodicBarrier } from "./read/periodic-barrier.ts";
 import { createReader, type Reader } from "./read/read.ts";
@@ -150,7 +151,7 @@ function buildReader(ctx: Context, propose: Propose): Reader {
     queryReadIndex: (keys, deadlineMs) => queryReadIndex(ctx, keys, deadlineMs),
     isExecuted: (id) => ctx.executed.has(id),
   });
-  return createReader(ctx, { batcher, optimisticCache: createOptimisticCache(ctx), propose });
+  return createReader(ctx, { batcher, optimisticCache: createOptimisticCache(ctx), readInTurn: createLocalReader(ctx), propose });
 }
 
 type LeaseInputs = { readonly cluster: ClusterStatus; readonly keyCounts: KeyCounts; readonly propose: Propose };

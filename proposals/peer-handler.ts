@@ -31,7 +31,7 @@ import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
 import { handleBeginLearning } from "./membership/members.ts";
 import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot.ts";
-import { readLocal } from "./read/read.ts";
+import { readLocal } from "./read/local.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import { committedIn } from "./sync/catch-up.ts";
 import type { Syncer } from "./sync/syncer.ts";

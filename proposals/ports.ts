@@ -159,6 +159,8 @@ export type Clock = {
   uptimeMs(): number;
   /** Calls `run` after `ms`. Returns a function that cancels this. */
   after(ms: number, run: () => void): () => void;
+  /** Calls `run` once the I/O of this turn of the event loop is handled, so that the requests of one turn can share their work. */
+  afterTurn(run: () => void): void;
   /** Resolves after `ms`, or as soon as `signal` is aborted; never rejects. `sleepBy` makes it from `after`. */
   sleep(ms: number, signal?: StopSignal): Promise<void>;
   /** The fraction of the last 100 ms in which this process was busy, from 0 to 1. */

@@ -17,6 +17,7 @@ export const systemClock: Clock = {
   // macOS derives its uptime from the wall clock in whole seconds, which would only make a short interval look like a second.
   uptimeMs: process.platform === "darwin" ? () => Date.now() : () => uptime() * 1_000,
   after,
+  afterTurn: (run) => void setImmediate(run),
   sleep: sleepBy(after),
   busyShare: createBusyShare(),
 };

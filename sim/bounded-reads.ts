@@ -24,6 +24,9 @@ const READERS = 3;
 const FIRST_CLIENT = 2_000;
 const BOUNDS_MS = [150, 400, 1_000, 3_000];
 const REST_MS_MAX = 300;
+/** Some reads of a burst reach the same server, where they share a batch (PROPOSAL 61d). */
+const BURST_READS = 5;
+const BURST_SHARE = 0.1;
 
 /** @returns a function that stops the readers */
 export function startBoundedReads(deps: Dependencies): () => void {
@@ -33,7 +36,7 @@ export function startBoundedReads(deps: Dependencies): () => void {
     const rng = world.rng.fork(`bounded reader ${client}`);
     while (!isStopped && world.violation === null) {
       // Not awaited, so that a read that waits for a quorum does not keep the reader from observing the fault.
-      void readOnce(deps, rng, client);
+      for (let left = rng.chance(BURST_SHARE) ? BURST_READS : 1; left > 0; left--) void readOnce(deps, rng, client);
       await pause(world, 1 + rng.next() * REST_MS_MAX);
     }
   }

@@ -164,6 +164,9 @@ function limitsOf(world: World, name: string): Limits {
   return Object.create(world.limits, { voterCommits: { value: 0 } });
 }
 
+/** A turn of the event loop in a saturated process. Requests arrive and the store changes while its reads wait for the end of it. */
+const BUSY_TURN_MS = 5;
+
 function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: SimDatacenter, process: () => Process, rng: Rng): Clock {
   const { schedule } = world;
   const busyShare = shareOf(datacenter);
@@ -184,6 +187,7 @@ function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: 
     wallMs: () => Math.max(0, Math.floor(WALL_START_MS + schedule.nowMs() + world.passedMs + datacenter.wallSkewMs)),
     uptimeMs: () => startMs + datacenter.rate * (schedule.nowMs() + world.passedMs),
     after,
+    afterTurn: (run) => void after(busyShare * BUSY_TURN_MS, run),
     sleep: sleepBy(after),
     busyShare: () => busyShare,
   };

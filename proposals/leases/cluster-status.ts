@@ -6,7 +6,7 @@ import type { Frontier, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
-import { assertSnapshotComplete } from "../read/read.ts";
+import { assertSnapshotComplete } from "../read/local.ts";
 import { farBehind, highestKnown } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
 

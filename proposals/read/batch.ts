@@ -37,8 +37,6 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
 
   async function sendBatches(): Promise<void> {
     isSending = true;
-    // Yield once, so that reads of the same tick join the first batch.
-    await null;
     while (queue.length > 0) {
       const reads = queue.splice(0);
       for (const batch of inBatches(reads, fixedLimits.readKeysMax)) sendBatch(parts, batch);
@@ -52,7 +50,8 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
       new Promise((resolve) => {
         queue.push({ key, deadlineMs, resolve });
         if (isSending) endDelayIfComplete(load, queue.length, limits);
-        else void sendBatches();
+        // The reads of this turn of the event loop join the first batch.
+        else if (queue.length === 1) clock.afterTurn(() => void sendBatches());
       }),
     requestStarted: (nowMs) => requestStarted(load, nowMs),
     requestFinished: () => requestFinished(load),

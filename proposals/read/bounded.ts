@@ -1,15 +1,17 @@
 /** The local path of reads with a bounded age (PROPOSAL 61c). Where it returns null, the read must be linearizable instead. */
-import { emptyKeyState } from "../../protocol/state-machine.ts";
 import type { Key, KeyState, Records } from "../../protocol/types.ts";
 import type { ListInput, ListPage, Throttle } from "../api.ts";
 import type { Context } from "../core/context.ts";
 import { within } from "../timers.ts";
+import { byTurn } from "./by-turn.ts";
 import { readFilledPage } from "./list.ts";
+import { readStates } from "./local.ts";
 import type { Barrier, PeriodicBarrier } from "./periodic-barrier.ts";
 import { storeTimeout, unthrottled } from "./read.ts";
 
-/** A result from the store, and the config chain as of the same moment or a later one. */
-type Local<T> = { readonly result: T; readonly chain: Records["chain"] | null | undefined };
+type Bounded = { readonly maxAgeMs: number };
+/** One result for each read, and the config chain as of the same moment or a later one. */
+type Local<Result> = readonly [results: readonly Result[], chains: readonly (Records["chain"] | null)[]];
 
 export type BoundedReader = {
   readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number, throttle?: Throttle): Promise<KeyState | null>;
@@ -19,36 +21,48 @@ export type BoundedReader = {
 export function createBoundedReader(ctx: Context, barriers: PeriodicBarrier): BoundedReader {
   const { store, clock, meter } = ctx;
 
-  async function ifFresh<T>(maxAgeMs: number, timeoutMs: number, read: () => Promise<Local<T>>): Promise<T | null> {
-    const barrier = barriers.youngerThan(maxAgeMs);
-    let result: T | null = null;
-    if (barrier !== null && !wasSuspendedSince(ctx, barrier)) {
-      const local = await within(clock, timeoutMs, read());
-      if (local === null) throw storeTimeout();
-      // Checked again after the read, since the store may have gone back to older data meanwhile.
-      if (!wasSuspendedSince(ctx, barrier) && local.chain?.links.at(-1)?.epoch === barrier.epoch) result = local.result;
-    }
+  /** Called after all these reads began, so a barrier that is young enough now was young enough when each of them began (PROPOSAL 61d). */
+  async function ifFresh<Read extends Bounded, Result>(
+    reads: readonly Read[],
+    load: (fresh: readonly Read[]) => Promise<Local<Result>>,
+  ): Promise<(Result | null)[]> {
+    const newest = barriers.newestFor(new Set(reads.map(({ maxAgeMs }) => maxAgeMs)));
+    if (newest === null) return reads.map(() => null);
+    const { barrier, ageMs } = newest;
+    const isFresh = ({ maxAgeMs }: Bounded) => ageMs < maxAgeMs;
+    const fresh = reads.filter(isFresh);
+    if (fresh.length === 0 || wasSuspendedSince(ctx, barrier)) return reads.map(() => null);
+    const [results, [chain]] = await load(fresh);
+    // Checked again after the read, since the store may have gone back to older data meanwhile.
+    const isValid = !wasSuspendedSince(ctx, barrier) && chain?.links.at(-1)?.epoch === barrier.epoch;
+    let next = 0;
+    return reads.map((read) => (isValid && isFresh(read) ? (results[next++] as Result) : null));
+  }
+
+  const readInTurn = byTurn(clock, (reads: readonly (Bounded & { readonly key: Key })[]) =>
+    ifFresh(reads, (fresh) => Promise.all([readStates(ctx, fresh), store.read("chain", [""])])),
+  );
+
+  /** @throws EpoxyError notReady after `timeoutMs` */
+  async function inTime<Result>(timeoutMs: number, reading: Promise<readonly (Result | null)[]>): Promise<Result | null> {
+    const results = await within(clock, timeoutMs, reading);
+    if (results === null) throw storeTimeout();
+    const [result = null] = results;
     meter.count("epoxy_bounded_reads_total", { read: result === null ? "linearizable" : "local" });
     return result;
   }
 
   return {
     readIfFresh: (key, maxAgeMs, timeoutMs, throttle = unthrottled) =>
-      ifFresh(maxAgeMs, timeoutMs, async () => {
-        let chain: Local<KeyState>["chain"];
-        const result = await throttle(async () => {
-          const [[state], chains] = await Promise.all([store.read("value", [key]), store.read("chain", [""])]);
-          [chain] = chains;
-          return state ?? emptyKeyState;
-        });
-        return { result, chain };
-      }),
+      inTime(
+        timeoutMs,
+        throttle(() => readInTurn({ key, maxAgeMs })).then((state) => [state]),
+      ),
     listIfFresh: (input, maxAgeMs) =>
-      ifFresh(maxAgeMs, input.timeoutMs, async () => {
-        const result = await readFilledPage(ctx, input);
-        const [chain] = await store.read("chain", [""]);
-        return { result, chain };
-      }),
+      inTime(
+        input.timeoutMs,
+        ifFresh([{ maxAgeMs }], async () => [[await readFilledPage(ctx, input)], await store.read("chain", [""])]),
+      ),
   };
 }
 

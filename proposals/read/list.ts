@@ -5,7 +5,8 @@ import type { KeyEntry, ListInput, ListPage } from "../api.ts";
 import type { Context } from "../core/context.ts";
 import { countTogether } from "../core/page-size.ts";
 import { waitForWrites } from "./barrier.ts";
-import { addedTo, assertSnapshotComplete, type Reader, readOrdered } from "./read.ts";
+import { assertSnapshotComplete } from "./local.ts";
+import { addedTo, type Reader, readOrdered } from "./read.ts";
 
 export async function list(ctx: Context, reader: Reader, input: ListInput): Promise<ListPage> {
   if (input.read === "linearizable") return readOrdered(ctx, input.timeoutMs, (deadlineMs) => listOrdered(ctx, reader, input, deadlineMs));

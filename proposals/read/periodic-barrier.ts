@@ -31,8 +31,8 @@ export type Barrier = {
 type ClockReadings = { readonly monotonicMs: number; readonly wallMs: number; readonly uptimeMs: number };
 
 export type PeriodicBarrier = {
-  /** The newest barrier, if it began less than `maxAgeMs` ago. Keeps the loop running at a period that suits this bound. */
-  youngerThan(maxAgeMs: number): Barrier | null;
+  /** The newest barrier, and an upper bound of the time since it began. Keeps the loop running at a period that suits all these bounds. */
+  newestFor(boundsMs: Iterable<number>): { readonly barrier: Barrier; readonly ageMs: number } | null;
   /** Reports the monotonic start time of each barrier that completes, and keeps the loop running. @returns a function that unsubscribes */
   subscribe(listener: (beganMs: number) => void): () => void;
 };
@@ -88,13 +88,14 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fata
   }
 
   return {
-    youngerThan(maxAgeMs) {
-      // Barriers could hardly ever meet a bound below one tick.
-      if (maxAgeMs >= TICK_MS) {
+    newestFor(boundsMs) {
+      for (const maxAgeMs of boundsMs) {
+        // Barriers could hardly ever meet a bound below one tick.
+        if (maxAgeMs < TICK_MS) continue;
         demandUntilMs.set(periodFor(maxAgeMs), clock.monotonicMs() + DEMAND_MS);
         if (!isRunning) void loop();
       }
-      return newest !== null && ageOf(newest, clock) < maxAgeMs ? newest : null;
+      return newest === null ? null : { barrier: newest, ageMs: ageOf(newest, clock) };
     },
     subscribe(listener) {
       listeners.add(listener);

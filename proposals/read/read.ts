@@ -4,12 +4,10 @@ import { keyFootprint } from "../../protocol/conflict.ts";
 import { parseCounter } from "../../protocol/counter.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { covers, frontierWithin, maxFrontier } from "../../protocol/frontier.ts";
-import { emptyKeyState } from "../../protocol/state-machine.ts";
 import { NOTHING_PURGED } from "../../protocol/tombstones.ts";
 import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts";
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumCall } from "../core/quorum-call.ts";
 import { quorumReachable } from "../core/reachable.ts";
 import { StoreInDoubt } from "../ports.ts";
@@ -17,6 +15,7 @@ import { farBehind } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
 import type { ReadIndexBatcher } from "./batch.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
+import type { ReadInTurn } from "./local.ts";
 import type { OptimisticCache } from "./optimistic-cache.ts";
 import { assertVoter } from "./read-index.ts";
 
@@ -28,7 +27,12 @@ export type Reader = {
   readLinearizable(key: Key, timeoutMs: number): Promise<KeyState>;
 };
 
-type Dependencies = { readonly batcher: ReadIndexBatcher; readonly optimisticCache: OptimisticCache; readonly propose: Propose };
+type Dependencies = {
+  readonly batcher: ReadIndexBatcher;
+  readonly optimisticCache: OptimisticCache;
+  readonly readInTurn: ReadInTurn;
+  readonly propose: Propose;
+};
 
 export const unthrottled: Throttle = (load) => load();
 
@@ -44,7 +48,7 @@ async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode,
   const state = await within(
     ctx.clock,
     timeoutMs,
-    mode === "local" ? throttle(() => readLocal(ctx, key)) : readOptimistic(ctx, parts.optimisticCache, key, throttle),
+    mode === "local" ? throttle(() => parts.readInTurn({ key })) : readOptimistic(ctx, parts, key, throttle),
   );
   if (state !== null) return state;
   throw mode === "local"
@@ -54,19 +58,6 @@ async function read(ctx: Context, parts: Dependencies, key: Key, mode: ReadMode,
 
 export function storeTimeout(): EpoxyError {
   return new EpoxyError("notReady", "this datacenter's store did not respond in time");
-}
-
-/** The value as executed here. @throws EpoxyError notReady during a snapshot transfer, when an absent key may just not have arrived */
-export async function readLocal(ctx: Context, key: Key): Promise<KeyState> {
-  const [[state]] = await Promise.all([ctx.store.read("value", [key]), assertSnapshotComplete(ctx)]);
-  return state ?? emptyKeyState;
-}
-
-/** Reads the store, since another process may have started a resync. @throws EpoxyError notReady before or during a snapshot transfer */
-export async function assertSnapshotComplete({ store }: Context): Promise<void> {
-  const [replica] = await store.read("replica", [""]);
-  if (replica == null) throw new EpoxyError("notReady", "this replica is joining: it has no data yet, so use another datacenter");
-  if (isReceivingSnapshot(replica)) throw new EpoxyError("notReady", "this replica is learning: its snapshot transfer is not complete");
 }
 
 /**
@@ -130,7 +121,7 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
     hasAdders ||= first.hasAdders;
     await waitExecuted(ctx, first.ids, deadlineMs);
     const executed = hasAdders ? await executedPrefix(ctx) : [];
-    const state = await throttle(() => readLocal(ctx, key));
+    const state = await throttle(() => parts.readInTurn({ key }));
     // An absent key, or a value that is no counter, was last changed by a write. A write is ordered against every `add`.
     if (state.value === null || parseCounter(state.value) === null) return state;
     if (!hasAdders) {
@@ -195,9 +186,14 @@ async function whileQuorum<T>(ctx: Context, deadlineMs: number, reading: Promise
  * Step 61a, for write-once keys. Returns the local value, or else the first value that any voter has, which is cached until this replica
  * executes a change of the key. "Absent" is returned only if all voters say so, or after a second, and is never cached.
  */
-async function readOptimistic(ctx: Context, cache: OptimisticCache, key: Key, throttle: Throttle): Promise<KeyState> {
+async function readOptimistic(
+  ctx: Context,
+  { optimisticCache: cache, readInTurn }: Dependencies,
+  key: Key,
+  throttle: Throttle,
+): Promise<KeyState> {
   assertVoter(ctx);
-  const local = await throttle(() => readLocal(ctx, key));
+  const local = await throttle(() => readInTurn({ key }));
   cache.setPurgeDay((ctx.identity.members?.forgetting ?? NOTHING_PURGED).day);
   const remembered = cache.states.get(key);
   if (local.value === null && remembered !== undefined && remembered.version > local.version) return remembered;

@@ -54,8 +54,6 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
 
   async function sendBatches(): Promise<void> {
     isSending = true;
-    // Yield once, so that requests of the same tick join the first batch.
-    await null;
     while (queue.length > 0) {
       const batch = queue.splice(0, batchLength(queue, limits));
       await sendBatch(batch, "separate");
@@ -92,7 +90,8 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
   function enqueue(queued: Queued): void {
     queue.push(queued);
     if (isSending) endDelayIfComplete(load, queue.length, limits);
-    else void sendBatches();
+    // The requests of this turn of the event loop join the first batch.
+    else if (queue.length === 1) clock.afterTurn(() => void sendBatches());
   }
 
   return {

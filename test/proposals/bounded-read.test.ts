@@ -125,12 +125,13 @@ describe("a read that is paused after its check of the age", () => {
       recordIds: (kind, page) => held(() => real.recordIds(kind, page)),
     });
     const reader = await startReader(cluster, ANY_AGE_MS, { store });
-    const pause = () => {
+    const pause = async () => {
       let open = () => {};
       gate = new Promise((resolve) => {
         open = resolve;
       });
       const reads = readBoth(reader, ANY_AGE_MS);
+      await new Promise<void>((resolve) => virtualClock.afterTurn(resolve));
       gate = null;
       return () => {
         open();
@@ -141,7 +142,7 @@ describe("a read that is paused after its check of the age", () => {
   }
 
   test("is local if nothing happened meanwhile", async (t) => {
-    const resume = (await pausableReader(await formed(t))).pause();
+    const resume = await (await pausableReader(await formed(t))).pause();
     await sleep(2_000);
     assert.deepEqual(await resume(), ["old", "old"]);
   });
@@ -152,7 +153,7 @@ describe("a read that is paused after its check of the age", () => {
     const backup = copyMemoryDisk(cluster.datacenter(3).disk);
     await cluster.propose(1, set("k", "new"));
     await untilLocal(reader, ANY_AGE_MS, "new");
-    const resume = pause();
+    const resume = await pause();
     Object.assign(cluster.datacenter(3).disk, backup);
     reader.verifyStorage();
     assert.deepEqual(await resume(), [NOT_FRESH, NOT_FRESH]);
@@ -160,7 +161,7 @@ describe("a read that is paused after its check of the age", () => {
 
   test("is not served after a suspension of voting that has already ended", async (t) => {
     const { reader, pause } = await pausableReader(await formed(t));
-    const resume = pause();
+    const resume = await pause();
     reader.verifyStorage();
     await until("3 votes again", () => reader.report().problems.length === 0);
     assert.deepEqual(await resume(), [NOT_FRESH, NOT_FRESH]);
@@ -170,7 +171,7 @@ describe("a read that is paused after its check of the age", () => {
   test("is not served during a resync", async (t) => {
     const cluster = await formed(t, { datacenters: 5, voters: 3, limits: { leftBehindMs: 1_500 } });
     const { reader, pause } = await pausableReader(cluster);
-    const resume = pause();
+    const resume = await pause();
     cluster.isolate(3);
     await cluster.propose(1, set("k", "new"));
     for (const datacenter of [4, 5]) await cluster.join(datacenter);

@@ -103,6 +103,7 @@ function createClock({ schedule }: World, datacenter: SimDatacenter, node: () =>
     busyShare: () => 0,
     wallMs: () => Math.floor(WALL_START_MS + schedule.nowMs() + datacenter.wallSkewMs),
     after,
+    afterTurn: (run) => void after(0, run),
     sleep: sleepBy(after),
   };
 }

@@ -11,7 +11,7 @@ const TURN_MS_MAX = 15;
 
 // Captured at load time, because some tests mock them.
 const realMs = performance.now.bind(performance);
-const { setTimeout, clearTimeout } = globalThis;
+const { setTimeout, clearTimeout, setImmediate } = globalThis;
 
 let tick = { realMs: realMs(), steadyMs: 0 };
 const monotonicMs = () => tick.steadyMs + Math.min(realMs() - tick.realMs, TURN_MS_MAX);
@@ -40,6 +40,7 @@ export const steadyClock = {
   uptimeMs: monotonicMs,
   wallMs: () => Date.now(),
   after,
+  afterTurn: (run) => void setImmediate(run),
   sleep: sleepBy(after),
   busyShare: () => 0,
 } satisfies Clock;

@@ -37,6 +37,7 @@ export const virtualClock: Clock = {
   uptimeMs: schedule.nowMs,
   wallMs: () => WALL_START_MS + Math.floor(schedule.nowMs()),
   after,
+  afterTurn: (callback) => void after(0, callback),
   sleep: sleepBy(after),
   busyShare: () => 0,
 };

@@ -93,6 +93,7 @@ export function startLockstep(): Lockstep {
       wallMs: () => START_WALL_MS + Math.floor(nowMs),
       uptimeMs: () => nowMs,
       after,
+      afterTurn: systemClock.afterTurn,
       sleep: sleepBy(after),
       busyShare: () => busyShare,
     },
