@@ -3,22 +3,26 @@ import { uptime } from "node:os";
 import { performance } from "node:perf_hooks";
 import type { Clock, Random } from "../proposals/ports.ts";
 import { sleepBy } from "../proposals/timers.ts";
+import { shareTimeouts } from "./timeouts.ts";
 
 const BUSY_WINDOW_MS = 100;
 
-function after(ms: number, run: () => void): () => void {
+/** Node's own timer. */
+export const systemTimer: Clock["after"] = (ms, run) => {
   const timer = setTimeout(run, ms);
   return () => clearTimeout(timer);
-}
+};
+const monotonicMs = (): number => performance.now();
 
 export const systemClock: Clock = {
-  monotonicMs: () => performance.now(),
+  monotonicMs,
   wallMs: () => Date.now(),
   // macOS derives its uptime from the wall clock in whole seconds, which would only make a short interval look like a second.
   uptimeMs: process.platform === "darwin" ? () => Date.now() : () => uptime() * 1_000,
-  after,
+  after: shareTimeouts({ after: systemTimer, monotonicMs }),
   afterTurn: (run) => void setImmediate(run),
-  sleep: sleepBy(after),
+  // A sleep is expected to run in full, so sharing would only add a wake-up.
+  sleep: sleepBy(systemTimer),
   busyShare: createBusyShare(),
 };
 

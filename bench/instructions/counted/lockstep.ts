@@ -6,7 +6,8 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import type { Clock } from "../../../proposals/ports.ts";
 import { sleepBy } from "../../../proposals/timers.ts";
-import { systemClock } from "../../../server/clock.ts";
+import { systemClock, systemTimer } from "../../../server/clock.ts";
+import { shareTimeouts } from "../../../server/timeouts.ts";
 import { DATACENTERS, sendControl } from "./control.ts";
 
 export type Lockstep = {
@@ -38,7 +39,7 @@ export function startLockstep(): Lockstep {
 
   function after(ms: number, run: () => void): () => void {
     // A real timer is set and cancelled too, since that is a part of the cost.
-    const cancelReal = systemClock.after(NEVER_MS + ms, run);
+    const cancelReal = systemTimer(NEVER_MS + ms, run);
     const cancel = (): void => {
       timers.delete(timer);
       cancelReal();
@@ -92,7 +93,7 @@ export function startLockstep(): Lockstep {
       monotonicMs: () => nowMs,
       wallMs: () => START_WALL_MS + Math.floor(nowMs),
       uptimeMs: () => nowMs,
-      after,
+      after: shareTimeouts({ after, monotonicMs: () => nowMs }),
       afterTurn: systemClock.afterTurn,
       sleep: sleepBy(after),
       busyShare: () => busyShare,
