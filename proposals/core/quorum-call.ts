@@ -21,7 +21,7 @@ export type QuorumCallInput<T> = {
   readonly to: readonly ReplicaId[];
   readonly request: PeerRequest;
   readonly timeoutMs: number;
-  /** Computes the result from the replies so far, or null to wait for more. Called after each reply, and once at `softDeadlineMs`. */
+  /** Computes the result from the replies so far, or null to wait for more. Called after each reply, and at `softDeadlineMs` if there is one by then. */
   readonly conclude: (replies: Replies, isPastSoftDeadline: boolean) => T | null;
   /** The time from the start after which `isPastSoftDeadline` is true. Null for never. */
   readonly softDeadlineMs?: number | null;
@@ -40,6 +40,9 @@ const isRetryable = (reply: PeerReply): boolean => reply.kind === "notVoting" ||
 /**
  * Sends one request to many replicas, possibly including this one, and resolves as soon as `conclude` returns a result. Each replica is
  * retried with backoff until it replies or the deadline passes.
+ *
+ * Most calls end with their first attempt, which therefore sets no timer. A request to a peer times out by the deadline anyway, so the
+ * deadline needs a timer only while none is in flight. The soft deadline needs one only after a reply that did not end the call.
  */
 export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): QuorumCall<T> {
   const replies: Replies = new Map();
@@ -47,7 +50,12 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
   if (ctx.stop.signal.aborted) return { result: Promise.resolve(null), replies, stop: () => {} };
   const sending = createStop();
   const self = ctx.identity.replica?.self;
-  const deadlineMs = ctx.clock.monotonicMs() + input.timeoutMs;
+  const beganMs = ctx.clock.monotonicMs();
+  const deadlineMs = beganMs + input.timeoutMs;
+  const timerAt = (dueMs: number, run: () => void) => ctx.clock.after(Math.max(0, dueMs - ctx.clock.monotonicMs()), run);
+  let cancelDeadline: (() => void) | null = null;
+  let cancelSoftDeadline: (() => void) | null = null;
+  let requestsInFlight = 0;
   const shouldRetry = input.shouldRetry ?? isRetryable;
 
   let isPastSoftDeadline = false;
@@ -90,7 +98,13 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
       const startMs = ctx.clock.monotonicMs();
       // After a process pause, the deadline may have passed before its timer fires.
       if (startMs >= deadlineMs) return stop();
-      const reply = await sendOnce(ctx, to, to === self, request, Math.min(timeoutMs, deadlineMs - startMs), sending.signal);
+      if (to !== self) requestsInFlight++;
+      const reply = await sendOnce(ctx, to, to === self, request, {
+        startMs,
+        timeoutMs: Math.min(timeoutMs, deadlineMs - startMs),
+        signal: sending.signal,
+      });
+      if (to !== self) requestsInFlight--;
       if (sending.signal.aborted) return;
       // Double the timeout for a peer that is reachable but slow. The 1 ms of slack allows for timer rounding.
       const isLate = isLarge && reply === null && ctx.clock.monotonicMs() - startMs >= timeoutMs - 1;
@@ -100,8 +114,11 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
       if (reply !== null) {
         replies.set(to, reply);
         evaluate();
-        if (!shouldRetry(reply)) return;
       }
+      const isRetried = reply === null || shouldRetry(reply);
+      // After the result, only retries still have to end at the deadline.
+      if (isRetried || !isFinished) setTimers();
+      if (!isRetried) return;
       await ctx.clock.sleep(Math.min(50 * 2 ** attempt, backoffMsMax), sending.signal);
     }
   };
@@ -111,17 +128,21 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
     isPastSoftDeadline = true;
     evaluate();
   };
-  const cancelSoftDeadline = softDeadlineMs === null ? null : ctx.clock.after(softDeadlineMs, passSoftDeadline);
+  const setTimers = () => {
+    if (sending.signal.aborted) return;
+    if (requestsInFlight === 0) cancelDeadline ??= timerAt(deadlineMs, stop);
+    if (softDeadlineMs !== null && replies.size > 0) cancelSoftDeadline ??= timerAt(beganMs + softDeadlineMs, passSoftDeadline);
+  };
   const stop = () => {
     cancelSoftDeadline?.();
-    cancelDeadline();
+    cancelDeadline?.();
     ctx.stop.signal.removeEventListener("abort", stop);
     if (!isFinished) finish(null);
     sending.abort();
   };
-  const cancelDeadline = ctx.clock.after(input.timeoutMs, stop);
   ctx.stop.signal.addEventListener("abort", stop);
   for (const to of input.to) void sendWithRetries(to);
+  setTimers();
   ctx.failpoint?.(`${request.kind} sent`);
   return { result, replies, stop };
 }
@@ -151,12 +172,10 @@ async function sendOnce(
   to: ReplicaId,
   local: boolean,
   request: PeerRequest,
-  timeoutMs: number,
-  signal: StopSignal,
+  { startMs, timeoutMs, signal }: { readonly startMs: number; readonly timeoutMs: number; readonly signal: StopSignal },
 ): Promise<PeerReply | null> {
   try {
     if (local) return await ctx.handleLocally(request);
-    const startMs = ctx.clock.monotonicMs();
     const traces = "id" in request ? ctx.inFlight.proposals.get(request.id)?.traces : undefined;
     const response = await ctx.peers.request(to, request, { timeoutMs: Math.max(1, timeoutMs), signal, traces });
     if (!ctx.health.recordReply(to, response, ctx.clock.monotonicMs() - startMs)) return null;

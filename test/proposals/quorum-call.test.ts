@@ -77,3 +77,49 @@ test("after a process pause of hours a quorum call ends, and sends no request wi
   assert.equal(await quorumCall(ctx, { to: [two], request: recover, timeoutMs: 60_000, conclude: () => null }), null);
   assert.equal(given.length, 1);
 });
+
+/** A call to replicas 2 and 3, which reply after these times, and the timers that it sets. `Infinity`: the request times out. */
+async function timedCall(replyMs: Record<number, number>, input: Partial<Parameters<typeof quorumCall>[1]>) {
+  let timers = 0;
+  const peers: Partial<Peers> = {
+    async request(to, _request, { timeoutMs, signal }) {
+      await virtualClock.sleep(Math.min(timeoutMs, replyMs[to]), signal);
+      if (timeoutMs < replyMs[to]) throw new PeerUnreachable("it did not answer in time");
+      return { header: { from: to, incarnation: "", counter: 0, epoch: 1, status: "active" }, reply: { kind: "ok" } };
+    },
+  };
+  const after = (ms: number, run: () => void) => {
+    timers++;
+    return virtualClock.after(ms, run);
+  };
+  const handleLocally = () => new Promise(() => {});
+  const { ctx } = standaloneContext({ clock: { ...virtualClock, after }, peers: peers as Peers });
+  ctx.identity.replica = { self: 1, epoch: 1 } as unknown as ReplicaState;
+  const startMs = virtualClock.monotonicMs();
+  const call = { to: [2, 3], request: { kind: "healthCheck" }, timeoutMs: 5_000, conclude: () => null, ...input };
+  const result = await quorumCall({ ...ctx, handleLocally }, call);
+  return { result, ms: virtualClock.monotonicMs() - startMs, timers };
+}
+
+test("a quorum call that ends with its first reply sets no timer", async () => {
+  const found = await timedCall({ 2: 60, 3: 70 }, { softDeadlineMs: 100, conclude: () => "done" });
+  assert.deepEqual(found, { result: "done", ms: 60, timers: 0 });
+});
+
+test("the soft deadline counts from the start of the call", async () => {
+  const conclude = (_replies: unknown, isPastSoftDeadline: boolean) => (isPastSoftDeadline ? "late" : null);
+  assert.equal((await timedCall({ 2: 60, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms, 100);
+  assert.equal((await timedCall({ 2: 160, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms, 160);
+});
+
+for (const [name, replyMs, to] of [
+  ["no peer replies", { 2: Infinity, 3: Infinity }, [2, 3]],
+  ["all replies are inconclusive", { 2: 60, 3: 70 }, [2, 3]],
+  ["the own store hangs after the peers have replied", { 2: 60, 3: 70 }, [1, 2, 3]],
+  ["the own store hangs, and there is no peer", {}, [1]],
+] as const) {
+  test(`a quorum call ends at its deadline if ${name}`, async () => {
+    const { result, ms } = await timedCall(replyMs, { to });
+    assert.deepEqual([result, ms], [null, 5_000]);
+  });
+}
