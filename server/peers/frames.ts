@@ -5,8 +5,9 @@
  * The key is per connection. Requests are numbered consecutively and each response has its request's number, so a replayed, dropped or
  * reordered frame is detected. That costs one HMAC per frame, where a POST needs a hash too, and also authenticates the responses.
  */
-import { createHmac, type KeyObject, timingSafeEqual } from "node:crypto";
+import type { KeyObject } from "node:crypto";
 import type { Duplex } from "node:stream";
+import { createFrameMac, MAC_BYTES } from "./frame-mac.ts";
 
 /** The kind of a response frame is its HTTP status: 200 with a BARE message, otherwise with a JSON error. */
 export const REQUEST = 0;
@@ -16,7 +17,6 @@ export const GOAWAY = 1;
 export const HELLO = 2;
 
 const HEAD_BYTES = 12;
-const MAC_BYTES = 16;
 
 export type Frame = { readonly kind: number; readonly number: number; readonly content: Buffer };
 export type Frames = {
@@ -38,11 +38,7 @@ type Input = {
 
 export function openFrames({ socket, key, contentBytesMax, onFrame, onProtocolError }: Input): Frames {
   const macBytes = key === null ? 0 : MAC_BYTES;
-  const macOf = (bytes: Uint8Array) =>
-    createHmac("sha256", key as KeyObject)
-      .update(bytes)
-      .digest()
-      .subarray(0, MAC_BYTES);
+  const mac = key === null ? null : createFrameMac(key);
   let chunks: Buffer[] = [];
   let received = 0;
   /** Bytes up to the end of the present frame, or of its head. */
@@ -65,7 +61,7 @@ export function openFrames({ socket, key, contentBytesMax, onFrame, onProtocolEr
       const end = start + wanted;
       if (end > bytes.length) break;
       const content = bytes.subarray(start + HEAD_BYTES, end - macBytes);
-      if (key !== null && !timingSafeEqual(macOf(bytes.subarray(start, end - MAC_BYTES)), bytes.subarray(end - MAC_BYTES, end)))
+      if (mac !== null && !mac.verify(bytes.subarray(start, end)))
         return abort("the signature of a frame does not fit: it was changed on its way");
       const frame = { kind: bytes.readUInt16BE(start + 4), number: bytes.readUIntBE(start + 6, 6), content };
       start = end;
@@ -89,7 +85,7 @@ export function openFrames({ socket, key, contentBytesMax, onFrame, onProtocolEr
         bytes.set(part, offset);
         offset += part.length;
       }
-      if (key !== null) bytes.set(macOf(bytes.subarray(0, offset)), offset);
+      mac?.sign(bytes);
       socket.write(bytes, onWritten);
     },
   };
