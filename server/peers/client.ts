@@ -7,45 +7,21 @@
  */
 import { Pool } from "undici";
 import { about } from "../../proposals/core/log-subject.ts";
-import {
-  type Clock,
-  type Logger,
-  type Meter,
-  PeerRefused,
-  type PeerRequestOptions,
-  type PeerResponse,
-  type Peers,
-  PeerUnreachable,
-} from "../../proposals/ports.ts";
-import { InvariantViolation } from "../../protocol/assert.ts";
+import { type Logger, type PeerRequestOptions, type PeerResponse, type Peers, PeerUnreachable } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import type { PeerRequest, RequestHeader } from "../../protocol/messages.ts";
+import type { PeerRequest } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { decodeReply, encodeRequest, LATEST_VERSION, SUPPORTED_VERSIONS } from "../../protocol/wire/versioned.ts";
-import type { Live } from "../access/live.ts";
-import { signPeerRequest } from "../access/peer-signatures.ts";
-import type { Secret } from "../access/secret.ts";
+import { LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import { isHttpUrl } from "../http/http-url.ts";
-import { traceHeaders } from "../telemetry/trace.ts";
 import type { ConnectPeer } from "./connect.ts";
-import { commonVersion, PEER_CONTENT_TYPE, peerPath } from "./paths.ts";
-import { type Posted, post } from "./post.ts";
-import { reasonOf } from "./reasons.ts";
-import { createStreamWarning, type StreamWarning } from "./stream-warning.ts";
-import { createStreams, type Stream, type Streams } from "./streams.ts";
-import type { WanDelays } from "./wan.ts";
-import { isSlow, requestWeight, STREAM_WEIGHT_MAX } from "./weights.ts";
+import { type DeliveryDeps, deliver, describe, type Outgoing, type Route } from "./deliver.ts";
+import { createStreamWarning } from "./stream-warning.ts";
+import { createStreams } from "./streams.ts";
+import { isSlow, requestWeight } from "./weights.ts";
 
-export type HttpPeersDeps = {
-  /** This replica's present identity. Called for each message. */
-  readonly header: (to: ReplicaId | 0) => RequestHeader;
-  readonly clock: Clock;
-  readonly meter: Meter;
+export type HttpPeersDeps = DeliveryDeps & {
   /** For the warning that a peer takes no stream. */
   readonly log?: Logger;
-  readonly secrets: Live<readonly Secret[]>;
-  /** null: no artificial delays. */
-  readonly wan: WanDelays | null;
   readonly connect: ConnectPeer;
 };
 
@@ -58,29 +34,15 @@ export type HttpPeers = Peers & {
 const REPLY_BYTES_MAX = 8 * fixedLimits.peerMessageBytesMax;
 /** Half the size of a message, since `requestWeight` is only an estimate. */
 const ENVELOPE_WEIGHT_MAX = fixedLimits.peerMessageBytesMax / 2;
-const ABORT_AFTER_MS = 50;
 
 /** A shared error object: capturing a stack would cost as much as the rest of a request, and a caller that aborted never reads it. */
 const ABORTED = new PeerUnreachable("aborted");
 
-type Pending = {
-  readonly request: PeerRequest;
-  readonly deadlineMs: number;
-  readonly traces: ReadonlySet<string> | null;
+type Pending = Outgoing & {
   /** True once the request has been replied to, has timed out or was aborted. */
   done: boolean;
-  resolve(response: PeerResponse): void;
-  reject(error: Error): void;
 };
-type PeerConnection = {
-  readonly url: string;
-  readonly to: ReplicaId | 0;
-  readonly pool: Pool;
-  readonly basePath: string;
-  /** null for an address that is not a member's, which gets too few messages to need a stream. */
-  readonly streams: Streams | null;
-  readonly streamWarning: StreamWarning | null;
-  version: number;
+type PeerConnection = Route & {
   queue: Pending[];
   /** The number of messages in flight that carry requests from the queue. */
   shared: number;
@@ -228,7 +190,7 @@ function send(deps: HttpPeersDeps, link: PeerConnection, request: PeerRequest, o
     link.pending.add(pending);
 
     if (isSlow(request)) {
-      void deliver(deps, link, [pending], Number.POSITIVE_INFINITY);
+      deliver(deps, link, [pending], Number.POSITIVE_INFINITY, () => {});
       return;
     }
     link.queue.push(pending);
@@ -265,109 +227,9 @@ function flush(deps: HttpPeersDeps, link: PeerConnection): void {
     link.queue.splice(0, taken);
     if (batch.length === 0) continue;
     link.shared++;
-    void deliver(deps, link, batch, weight).finally(() => {
+    deliver(deps, link, batch, weight, () => {
       link.shared--;
       scheduleFlush(deps, link);
     });
   }
-}
-
-/** Sends one message and waits for its reply. Settles every request of the batch, and never throws. */
-async function deliver(deps: HttpPeersDeps, link: PeerConnection, batch: readonly Pending[], weight: number): Promise<void> {
-  const peer = String(link.to);
-  deps.meter.observe("epoxy_peer_envelope_requests", batch.length);
-  try {
-    const delayMs = deps.wan === null ? 0 : deps.wan.toUrl(link.url) || deps.wan.toReplica(link.to);
-    if (delayMs > 0) await deps.clock.sleep(delayMs);
-    const startMs = deps.clock.monotonicMs();
-    const envelope = await exchange(deps, link, batch, weight);
-    if (envelope.replies.length !== batch.length)
-      throw new PeerUnreachable(`${describe(link)} sent ${envelope.replies.length} replies to ${batch.length} requests`);
-    deps.meter.observe("epoxy_peer_round_trip_seconds", (deps.clock.monotonicMs() - startMs) / 1000, { peer });
-    deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: "answered" });
-    link.streamWarning?.delivered(true);
-    envelope.replies.forEach((reply, i) => void batch[i]?.resolve({ header: envelope.header, reply }));
-  } catch (error) {
-    deps.meter.count("epoxy_peer_envelopes_total", { peer, outcome: error instanceof PeerRefused ? "refused" : "unreachable" });
-    link.streamWarning?.delivered(false);
-    // A bug of ours must not look like a broken connection.
-    const unreachable =
-      error instanceof PeerUnreachable || error instanceof InvariantViolation
-        ? error
-        : new PeerUnreachable(`${describe(link)}: ${reasonOf(error, link.url)}`, { cause: error });
-    for (const pending of batch) pending.reject(unreachable);
-  }
-}
-
-async function exchange(deps: HttpPeersDeps, link: PeerConnection, batch: readonly Pending[], weight: number) {
-  for (let attempt = 0; ; attempt++) {
-    const header = deps.header(link.to);
-    const stream = weight > STREAM_WEIGHT_MAX ? null : (link.streams?.current(header) ?? null);
-    const { version } = stream ?? link;
-    const body = encodeRequest(version, { header, requests: batch.map((pending) => pending.request) });
-    if (body.byteLength > fixedLimits.peerMessageBytesMax)
-      throw new PeerUnreachable(`a message of ${body.byteLength} bytes is too large for ${describe(link)}`);
-    const peer = String(link.to);
-    deps.meter.count("epoxy_peer_transport_total", { peer, via: stream === null ? "post" : "stream" });
-    deps.meter.count("epoxy_peer_bytes_total", { peer, direction: "sent" }, body.byteLength);
-    const response = await transmit(deps, link, batch, { version, header, body, stream });
-    deps.meter.count("epoxy_peer_bytes_total", { peer, direction: "received" }, response.body.byteLength);
-    if (response.status === 200) {
-      // The peer may have a newer build since its version was found: use the latest one that both know.
-      if (version < LATEST_VERSION) link.version = Math.max(link.version, commonVersion(response.headers));
-      return decodeReply(version, response.body);
-    }
-    const refusal = refusalOf(link, response);
-    const common = refusal.versions.filter((one) => SUPPORTED_VERSIONS.includes(one) && one !== version);
-    if (refusal.error.code !== "unsupportedVersion" || common.length === 0 || attempt > 0) throw refusal.error;
-    link.version = Math.max(...common);
-  }
-}
-
-function transmit(
-  deps: HttpPeersDeps,
-  link: PeerConnection,
-  batch: readonly Pending[],
-  message: { readonly version: number; readonly header: RequestHeader; readonly body: Uint8Array; readonly stream: Stream | null },
-): Promise<Posted> {
-  const { version, header: sender, body, stream } = message;
-  const traces = new Set<string>();
-  let deadlineMs = 0;
-  for (const pending of batch) {
-    deadlineMs = Math.max(deadlineMs, pending.deadlineMs);
-    if (pending.traces !== null) for (const trace of pending.traces) traces.add(trace);
-  }
-  // An unresponsive peer must not hold a connection forever. The requests' own timeouts fire first, with a better message.
-  deadlineMs += ABORT_AFTER_MS;
-  if (stream !== null) return stream.request({ body, traces, deadlineMs });
-  const path = peerPath(version);
-  const signed = signPeerRequest({ secrets: deps.secrets.now(), path, sender, wallMs: deps.clock.wallMs(), body });
-  return post(deps.clock, link.pool, {
-    path: `${link.basePath}${path}`,
-    headers: { "content-type": PEER_CONTENT_TYPE, ...signed, ...traceHeaders(traces) },
-    body,
-    deadlineMs,
-  });
-}
-
-function refusalOf(link: PeerConnection, response: Posted): { readonly error: PeerRefused; readonly versions: readonly number[] } {
-  let code = "internal";
-  let message = `HTTP ${response.status}`;
-  let versions: readonly number[] = [];
-  try {
-    const body = JSON.parse(Buffer.from(response.body).toString("utf8")) as {
-      error?: { code?: unknown; message?: unknown };
-      versions?: unknown;
-    } | null;
-    if (typeof body?.error?.code === "string") code = body.error.code;
-    if (typeof body?.error?.message === "string") message = body.error.message.slice(0, 500);
-    if (Array.isArray(body?.versions)) versions = body.versions.filter((one): one is number => Number.isInteger(one));
-  } catch {
-    // The server at that address is not Epoxy, so only its status is reported.
-  }
-  return { error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`), versions };
-}
-
-function describe(link: Pick<PeerConnection, "to" | "url">): string {
-  return link.to === 0 ? `the peer at ${link.url}` : `replica ${link.to} at ${link.url}`;
 }

@@ -34,7 +34,8 @@ type Message = { readonly body: Uint8Array; readonly traces: ReadonlySet<string>
 export type Stream = {
   /** The version of its messages. */
   readonly version: number;
-  request(message: Message): Promise<Posted>;
+  /** Calls `onEnd` once, in a later tick: with the response, at the deadline, or when the connection closes. */
+  send(message: Message, onEnd: (response: Posted | Error) => void): void;
 };
 export type Streams = {
   /** The stream for messages of this sender. null: there is none now, and the message must be posted. */
@@ -171,25 +172,23 @@ function openStream({ clock, responseBytesMax, socket, secret, key, version, sen
     isDraining = true;
     if (waiting.size === 0) socket.destroy();
   };
-  const request = ({ body, traces, deadlineMs }: Message) =>
-    new Promise<Posted>((resolve, reject) => {
-      const number = ++sent;
-      const sentMs = clock.monotonicMs();
-      const end = (response: Posted | Error) => {
-        cancelTimer();
-        waiting.delete(number);
-        if (response instanceof Error) reject(response);
-        else resolve(response);
-        if (isDraining) drain();
-      };
-      const cancelTimer = clock.after(deadlineMs - sentMs, () => {
-        end(new Error("no response in time"));
-        // One slow response blocks no other. But if nothing at all has arrived since, the connection has stalled, and a new one may work.
-        if (lastFrameMs < sentMs) socket.destroy();
-      });
-      waiting.set(number, end);
-      frames.send(REQUEST, number, [traces.size === 0 ? NO_TRACES : Buffer.from(`${traceText(traces)}\n`), body]);
+  const send: Stream["send"] = ({ body, traces, deadlineMs }, onEnd) => {
+    const number = ++sent;
+    const sentMs = clock.monotonicMs();
+    const end = (response: Posted | Error) => {
+      cancelTimer();
+      waiting.delete(number);
+      onEnd(response);
+      if (isDraining) drain();
+    };
+    const cancelTimer = clock.after(deadlineMs - sentMs, () => {
+      end(new Error("no response in time"));
+      // One slow response blocks no other. But if nothing at all has arrived since, the connection has stalled, and a new one may work.
+      if (lastFrameMs < sentMs) socket.destroy();
     });
+    waiting.set(number, end);
+    frames.send(REQUEST, number, [traces.size === 0 ? NO_TRACES : Buffer.from(`${traceText(traces)}\n`), body]);
+  };
 
   let onHello = () => {};
   const frames = openFrames({
@@ -213,7 +212,7 @@ function openStream({ clock, responseBytesMax, socket, secret, key, version, sen
       cancelTimer();
       resolve({
         version,
-        request,
+        send,
         drain,
         isOld: () => clock.monotonicMs() > untilMs,
         isFor: ({ from, clusterId }, signing) =>
