@@ -17,7 +17,7 @@ export function startLoops(parts: Parts, which: "all" | "sync"): readonly Promis
   const { limits } = ctx;
   const both = [
     loop(ctx, limits.syncEveryMs, "sync", () => syncStep(parts)),
-    loop(ctx, limits.leaseTimeMs, "pauses", async () => ctx.pauses.tick()),
+    loop(ctx, limits.leaseTimeMs, "pauses", async () => void ctx.pauses.tick()),
   ];
   if (which === "sync") return both;
   return [

@@ -52,7 +52,8 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
     forceCloseConnections: "idle",
     return503OnClosing: false,
     rewriteUrl: (request) => hideKey(request.url ?? "/"),
-    routerOptions: { maxParamLength: 4096 },
+    // Routes parse the query from the raw URL.
+    routerOptions: { maxParamLength: 4096, querystringParser: () => ({}) },
     ajv: {
       customOptions: {
         ...{ validateSchema: false, coerceTypes: false, removeAdditional: false, useDefaults: false, allErrors: false },
@@ -98,7 +99,7 @@ function guardRequests(app: FastifyInstance, deps: AppDeps, { admission, observe
     refuseOtherSites(deps),
     requireWholeBody,
     refuseIgnoredHeaders,
-    reportRequestEnds(app, observers),
+    reportRequestEnds(observers),
     shedLoad(admission),
     ignoreTypeOfValue,
     advertiseMultiplexing,

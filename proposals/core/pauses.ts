@@ -9,8 +9,8 @@ export type PauseDetector = {
   /** The start and end of the last pause, by the monotonic clock. */
   readonly fromMs: number;
   readonly toMs: number;
-  /** Must be called several times a second, because a pause is detected as a gap between calls. */
-  tick(): void;
+  /** Must be called several times a second, because a pause is detected as a gap between calls. @returns the monotonic time */
+  tick(): number;
 };
 
 export function createPauseDetector(clock: Clock): PauseDetector {
@@ -22,6 +22,7 @@ export function createPauseDetector(clock: Clock): PauseDetector {
       const nowMs = clock.monotonicMs();
       if (tickedMs !== null && nowMs - tickedMs > PAUSE_THRESHOLD_MS) [pause.fromMs, pause.toMs] = [tickedMs, nowMs];
       tickedMs = nowMs;
+      return nowMs;
     },
   };
   return pause;

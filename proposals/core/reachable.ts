@@ -10,9 +10,8 @@ import { isReceivingSnapshot } from "./identity-cache.ts";
  * against the peers.
  */
 export function quorumReachable(ctx: Context): boolean {
-  ctx.pauses.tick();
+  const nowMs = ctx.pauses.tick();
   const { fromMs, toMs } = ctx.pauses;
-  const nowMs = ctx.clock.monotonicMs();
   return quorumResponded(ctx, nowMs) || (nowMs - toMs < ctx.limits.quorumLostMs && quorumResponded(ctx, fromMs));
 }
 

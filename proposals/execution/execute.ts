@@ -92,7 +92,8 @@ export function executeInFewRuns(ctx: Context, id: InstanceId): (tx: Transaction
 /** Runs the components in order, until their values, results and previous values fill one transaction. The last two are known only now. */
 function runComponents({ clock, limits }: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
   const changes: Change[] = [];
-  const isPreviousKept = (tx.get("previous", "")?.untilMs ?? 0) > clock.wallMs();
+  const previous = tx.get("previous", "");
+  const isPreviousKept = previous !== null && previous.untilMs > clock.wallMs();
   let bytes = 0;
   for (const component of components) {
     const step = executeComponents(tx, [component], limits);

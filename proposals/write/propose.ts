@@ -53,7 +53,7 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
   batcher.requestStarted(startMs);
   try {
     // A hanging store must not hold the client beyond its deadline.
-    const result = await within(ctx.clock, input.timeoutMs, drive(ctx, parts, input, client));
+    const result = await within(ctx.clock, input.timeoutMs, drive(ctx, parts, input, client, startMs));
     if (result !== null) return result;
     throw client.id === null ? nothingProposed(ctx, { heldBy: client.heldBy }) : outcomeUnknown(client.id);
   } catch (error) {
@@ -67,8 +67,7 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
   }
 }
 
-async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, client: ClientState): Promise<ProposeResult> {
-  const startMs = ctx.clock.monotonicMs();
+async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, client: ClientState, startMs: number): Promise<ProposeResult> {
   // TOMBSTONES step 8.
   const isLast = input.commands.some(({ kind }) => kind === "forget");
   const seq = isLast ? Number.MAX_SAFE_INTEGER : parts.medianClock.nowMs();
