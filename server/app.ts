@@ -52,8 +52,7 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
     forceCloseConnections: "idle",
     return503OnClosing: false,
     rewriteUrl: (request) => hideKey(request.url ?? "/"),
-    // Routes parse the query from the raw URL.
-    routerOptions: { maxParamLength: 4096, querystringParser: () => ({}) },
+    routerOptions: { maxParamLength: 4096 },
     ajv: {
       customOptions: {
         ...{ validateSchema: false, coerceTypes: false, removeAdditional: false, useDefaults: false, allErrors: false },
@@ -99,7 +98,7 @@ function guardRequests(app: FastifyInstance, deps: AppDeps, { admission, observe
     refuseOtherSites(deps),
     requireWholeBody,
     refuseIgnoredHeaders,
-    reportRequestEnds(observers),
+    reportRequestEnds(app, observers),
     shedLoad(admission),
     ignoreTypeOfValue,
     advertiseMultiplexing,

@@ -1,6 +1,7 @@
 /** Reports the end of every request. Fastify's `onResponse` hook is not called when the client disconnects first. */
 
 import type { IncomingHttpHeaders } from "node:http";
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Guard } from "../access/guards.ts";
 import { routeOf } from "./errors.ts";
@@ -18,18 +19,32 @@ export type EndedRequest = {
 };
 export type RequestObserver = (ended: EndedRequest) => void;
 
+declare module "fastify" {
+  interface FastifyRequest {
+    /** Whether the observers know of the request's end. */
+    isReported: boolean;
+  }
+}
+
 /**
  * @param observers each is called once per request
- * @returns the guard that watches for the end. A response emits `close` once, whether it was sent or the client disconnected
+ * @returns the guard that watches for a disconnect
  */
-export function reportRequestEnds(observers: readonly RequestObserver[]): Guard {
-  return (request, reply, matched) => {
+export function reportRequestEnds(app: FastifyInstance, observers: readonly RequestObserver[]): Guard {
+  const end = (request: FastifyRequest, reply: FastifyReply, status: number) => {
+    if (request.isReported) return;
+    request.isReported = true;
+    const { method, headers, instance } = request;
+    const ended = { method, route: routeOf(request.routeOptions) ?? "none", status, ms: reply.elapsedTime, headers, instance };
+    for (const observe of observers) observe(ended);
+  };
+  app.decorateRequest("isReported", false);
+  app.addHook("onResponse", (request, reply, done) => {
+    end(request, reply, reply.statusCode);
+    done();
+  });
+  return (request, reply) => {
     const { raw } = reply;
-    raw.on("close", () => {
-      const { method, headers, instance } = request;
-      const status = raw.headersSent || raw.statusCode >= 400 ? raw.statusCode : CLIENT_CLOSED_REQUEST;
-      const ended = { method, route: routeOf(matched) ?? "none", status, ms: reply.elapsedTime, headers, instance };
-      for (const observe of observers) observe(ended);
-    });
+    raw.on("close", () => end(request, reply, raw.headersSent || raw.statusCode >= 400 ? raw.statusCode : CLIENT_CLOSED_REQUEST));
   };
 }
