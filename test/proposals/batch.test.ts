@@ -113,8 +113,8 @@ describe("concurrent requests", () => {
   test("are not delayed by requests for a contended key", async (t) => {
     const cluster = await formed(t);
     const racing = [1, 2, 3].map((datacenter) => cluster.propose(datacenter, set("hot", `${datacenter}`)));
-    // Datacenter 1 has begun to send by then.
-    await virtualClock.sleep(0);
+    // Datacenter 1 has begun to send by then, and no request has arrived yet.
+    await virtualClock.sleep(0.5);
     const responses = await Promise.all(["hot", "cold1", "hot", "cold2"].map((name) => cluster.propose(1, set(name, "v"))));
     const [hot1, cold1, hot2, cold2] = responses.map(({ instance }) => instance);
     await Promise.all(racing);

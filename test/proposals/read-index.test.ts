@@ -25,8 +25,8 @@ describe("readers of a busy process", () => {
     const names = ["a", "b", "a", "c", "b", "nothing"];
     const values = await Promise.all(names.map((name) => cluster.read(2, name)));
     assert.deepEqual(values, ["of a", "of b", "of a", "of c", "of b", null]);
-    // The first reader sent at once, and the others together, whichever voters were queried.
-    assert.deepEqual([...new Set(requests)], [1, 4]);
+    // The same request went to each voter that was queried.
+    assert.deepEqual([...new Set(requests)], [4]);
     cluster.intercept(null);
     await crowd.answered;
   });

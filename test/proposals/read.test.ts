@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Context } from "../../proposals/core/context.ts";
+import { createLocalReader } from "../../proposals/read/local.ts";
 import { createOptimisticCache } from "../../proposals/read/optimistic-cache.ts";
 import { createReader } from "../../proposals/read/read.ts";
 import { defaultLimits } from "../../protocol/limits.ts";
@@ -35,7 +36,7 @@ test("61a: a value from another datacenter is evicted once the key is here", asy
   const store = { read: async (kind: string) => [kind === "value" ? own : known.replica] };
   const ctx = { identity: known, store, clock: virtualClock, limits: defaultLimits } as unknown as Context;
   const optimisticCache = createOptimisticCache({ limits: defaultLimits });
-  const reader = createReader(ctx, { optimisticCache } as never);
+  const reader = createReader(ctx, { optimisticCache, readInTurn: createLocalReader(ctx) } as never);
   optimisticCache.add("a" as Key, own);
   assert.equal(optimisticCache.states.size, 1);
   assert.equal(await reader.read("a" as Key, "optimistic", 1_000), own);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { instanceId, instanceName, slotOf } from "../../protocol/ids.ts";
 import type { ReplicaId, Slot } from "../../protocol/types.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, until } from "../support/virtual-cluster.ts";
 
 const one = 1 as ReplicaId;
@@ -28,6 +29,8 @@ describe("slots", () => {
     });
     await until("datacenter 1 serves", () => cluster.replica(1).report().problems.length === 0);
     await cluster.propose(1, set("a", "0"));
+    // Its PreAccept to the slower voter is still in flight.
+    await virtualClock.sleep(10);
     let before: number | null = null;
     cluster.intercept(({ request }) => {
       if (request.kind === "preAccept") before ??= writes;

@@ -103,7 +103,8 @@ function createClock({ schedule }: World, datacenter: SimDatacenter, node: () =>
     busyShare: () => 0,
     wallMs: () => Math.floor(WALL_START_MS + schedule.nowMs() + datacenter.wallSkewMs),
     after,
-    afterTurn: (run) => void after(0, run),
+    // A step of a script is one request, and no timer fires until the script lets time pass.
+    afterTurn: queueMicrotask,
     sleep: sleepBy(after),
   };
 }

@@ -34,13 +34,14 @@ async function datacenter(t: TestContext, limits = {}) {
   const { read } = store;
   (store as { read: Store["read"] }).read = (async (kind, ids) => {
     if (kind === "value") work.keys += ids.filter((id) => id !== "").length;
-    if (kind !== "value" || !ids[0]?.startsWith("large")) return read(kind, ids);
-    work.loadedMiB += ids.length;
-    work.loadingMiB += ids.length;
+    const largeIds = kind === "value" ? ids.filter((id) => id.startsWith("large")) : [];
+    if (largeIds.length === 0) return read(kind, ids);
+    work.loadedMiB += largeIds.length;
+    work.loadingMiB += largeIds.length;
     work.peakMiB = Math.max(work.peakMiB, work.loadingMiB);
     await virtualClock.sleep(1);
-    work.loadingMiB -= ids.length;
-    return ids.map(() => large);
+    work.loadingMiB -= largeIds.length;
+    return Promise.all(ids.map(async (id) => (id.startsWith("large") ? large : (await read(kind, [id]))[0])));
   }) as Store["read"];
   const { app, url } = await virtualServer(t, { replica, store });
   async function multiplex(requests: readonly object[]) {
