@@ -1,21 +1,25 @@
 /**
  * `npm run bench -- etcd`: Epoxy and etcd 3.6 side by side, on this machine and across emulated regions. It needs Linux and Go.
  * The clusters are warmed up by count, and then take turns while the others are paused. It prints Markdown tables, and writes the raw
- * figures as JSON and the chart as SVG. etcd comes from ETCD or PATH, or is built once. The data is in TMPDIR, which must be on a disk.
- *   --parts LIST        of machine, three (regions) and five (regions); default all
+ * figures as JSON and the charts as SVG. etcd comes from ETCD or PATH, or is built once. The data is in TMPDIR, which must be on a disk.
+ *   --parts LIST        default all of these:
+ *                         machine       writes and each read mode without delays, idle CPU time and memory
+ *                         three, five   latency in that many regions
+ *                         loss          the pause of writes when one of three regions is partitioned or killed. When it runs alone,
+ *                                       the defaults are --warmup-writes 5000 and --warmup-single 500
  *   --only reads        only the reads under a write load, across regions. The defaults are then --pairs 3 and --warmup-writes 5000
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
- *   --seconds N         of each run on one machine, and 1.5 times as long across regions; default 2
+ *   --seconds N         of each run on one machine; 1.5 times as long across regions, and 2.5 times after a loss; default 2
  *   --warmup-writes N   from 64 clients; default 100000. The other workloads are warmed up with a share of this count
  *   --warmup-single N   writes from one client; default 20000
- *   --out FILE          default .epoxy/etcd-TIME.json. The chart has the same name with .svg
- *   --from FILE         measure nothing: print the tables of this JSON file, and draw its chart
+ *   --out FILE          default .epoxy/etcd-TIME.json. The charts have the same name with .svg and -loss.svg
+ *   --from FILE         measure nothing: print the tables of this JSON file, and draw its charts
  *   --port N            the first of 130; default 16100
  */
 import { readOptions } from "../scripts/options.mjs";
 import { compare } from "./etcd/compare.ts";
-import { readResults, writeChart } from "./etcd/files.ts";
+import { readResults, writeCharts } from "./etcd/files.ts";
 import { reportOf } from "./etcd/report.ts";
 import { optionTypes, settingsOf } from "./etcd/settings.ts";
 import { runBenchmark } from "./paired/run.ts";
@@ -25,8 +29,7 @@ const options = readOptions(import.meta.url, optionTypes);
 await runBenchmark(async (signal) => {
   const settings = settingsOf(options);
   const results = settings.from === null ? await compare(settings, signal) : readResults(settings.from);
-  const chart = writeChart(settings.from ?? settings.out, results);
-  if (chart !== null) console.error(`the chart is in ${chart}`);
+  for (const chart of writeCharts(settings.from ?? settings.out, results)) console.error(`a chart is in ${chart}`);
   // The process exits next, which would cut off a write to a pipe.
   await new Promise((resolve) => process.stdout.write(`${reportOf(results)}\n`, resolve));
 });

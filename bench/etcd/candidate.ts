@@ -1,18 +1,21 @@
 /** One store under test: its cluster, its relay and its load generators. The cluster is paused except during its turns. */
+import { EventEmitter, once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { cpuSecondsOf } from "../../cli/bench/process-usage.ts";
+import { cpuSecondsOf, rssMiBOf } from "../../cli/bench/process-usage.ts";
 import type { Region } from "../../cli/dev/wan.ts";
 import type { Scope } from "../paired/run.ts";
 import type { Cluster } from "./cluster.ts";
 import { startLineProcess } from "./line-process.ts";
 import type { Length, Load, LoadEvent, Measured } from "./load.ts";
+import type { Fault, LossLoad, LossTiming, Survivor } from "./loss.ts";
 import { startRelay } from "./relay.ts";
 import type { CandidateId, CpuMs } from "./results.ts";
 import type { Workload } from "./workloads.ts";
 
 export type Candidate = {
   readonly id: CandidateId;
+  readonly hasBoundedReads: boolean;
   /** Resumes the cluster for `act`, without delays. @param leader the member that leads, if the store has a leader */
   takeTurn(leader: number, act: () => Promise<void>): Promise<void>;
   run(workload: Workload, length: Length): Promise<Measured & { readonly cpuMs: CpuMs | null }>;
@@ -22,6 +25,12 @@ export type Candidate = {
   delay(regions: readonly Region[]): Promise<void>;
   /** The bytes that have passed the relay, once the cluster is idle. */
   peerBytes(): Promise<number>;
+  /** Loses a member under load. Resolves when it is back, and leads again if the store has a leader. */
+  lose(member: number, fault: Fault, timing: LossTiming): Promise<Survivor[]>;
+  /** The CPU time of all members while this sends no request, in percent of a core. null if a process ended. */
+  idleCpuPercent(seconds: number): Promise<number | null>;
+  /** The resident memory of each server. */
+  serverMiB(): number[];
 };
 export type CandidatePlan = {
   readonly id: CandidateId;
@@ -44,6 +53,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
   const node = [process.execPath, "--import", import.meta.resolve("tsx"), service] as const;
   const generators = {
     go: startGenerator(scope, "the load generator", [goTool, "load"]),
+    loss: startLineProcess<LossLoad, Survivor[], "loss">(scope, "the load generator", [goTool, "loss"]),
     node: library === null ? null : startGenerator(scope, "the Node service", [...node, library]),
   };
   let isRelayed = false;
@@ -54,6 +64,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
   pause();
   return {
     id,
+    hasBoundedReads: cluster.hasBoundedReads,
     async takeTurn(leader, act) {
       cluster.signal("SIGCONT");
       await Promise.all([cluster.untilReady(leader), sleep(Math.min(cluster.resumeMs, idleTimeoutMs))]);
@@ -64,14 +75,14 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       if (leaderNow !== leader) plan.onIncident(`the leader changed from member ${leader + 1} to member ${leaderNow + 1} during a turn`);
       pause();
     },
-    async run({ generator: kind, operation, keysPerRequest, conflictShare, readMode, intervalMs, writersEach, clients }, length) {
+    async run({ generator: kind, operation, keysPerRequest, conflictShare, readMode, readKeys, intervalMs, writersEach, clients }, length) {
       const generator = generators[kind];
       if (generator === null) throw new RangeError("the Node service was not started");
       const { store, endpoints } = cluster;
       const load = { store, endpoints, clients: clients(endpoints.length), operation, keysPerRequest, conflictShare, ...length };
       const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
       const readings: CpuMs[] = [];
-      const measured = await generator.call({ ...load, readMode, intervalMs, writersEach }, () =>
+      const measured = await generator.call({ ...load, readMode, readKeys, intervalMs, writersEach }, () =>
         readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
       );
       const [before, after] = readings;
@@ -89,6 +100,28 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       await untilIdle(cluster, idleTimeoutMs);
       return relay.bytes();
     },
+    async lose(member, fault, timing) {
+      const [inject, repair] = fault === "kill" ? [cluster.kill, cluster.restart] : [relay.partition, relay.heal];
+      const { store, endpoints } = cluster;
+      const loss = new EventEmitter();
+      const [survivors] = await Promise.all([
+        generators.loss.call({ store, endpoints, lost: member, ...timing }, (event) => loss.emit(event)),
+        once(loss, "loss").then(() => inject(member)),
+      ]);
+      scope.signal.throwIfAborted();
+      await repair(member);
+      await cluster.untilReady(member);
+      await untilIdle(cluster, idleTimeoutMs);
+      return survivors;
+    },
+    async idleCpuPercent(seconds) {
+      const { store } = cluster.pids();
+      const before = cpuSecondsOf(store, []);
+      await sleep(1_000 * seconds);
+      const after = cpuSecondsOf(store, []);
+      return before === null || after === null ? null : (100 * (after - before)) / seconds;
+    },
+    serverMiB: () => cluster.serverPids().map(rssMiBOf),
   };
 }
 

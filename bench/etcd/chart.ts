@@ -3,6 +3,7 @@ import type { Region } from "../../cli/dev/wan.ts";
 import { latencyMs, type Series, seriesOf } from "./figures.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import type { Results } from "./results.ts";
+import { rectangle, round, style, text } from "./svg.ts";
 import { acrossRegions } from "./workloads.ts";
 
 type Panel = { readonly part: RegionPart; readonly series: readonly Series[] };
@@ -14,14 +15,6 @@ const panelHeight = 250;
 /** The heights in a panel of the tallest bar, and of the title and the value above it. */
 const [barHeightMax, barTop] = [150, 44];
 const barWidthMax = 48;
-/** The picture has its own background, because a page's theme may differ from the colour scheme of the browser. */
-const style = `
-text { font: 12px system-ui, sans-serif; fill: #1f2328; text-anchor: middle }
-.left { text-anchor: start } .title { font-size: 15px; font-weight: 600 } .name { font-weight: 600 } .small { font-size: 11px }
-.page { fill: #fff } .epoxy { fill: #0969da } .etcd { fill: #afb8c1 } .limit { stroke: #bc4c00; stroke-width: 2; stroke-dasharray: 5 3 }
-@media (prefers-color-scheme: dark) {
-  text { fill: #e6edf3 } .page { fill: #0d1117 } .epoxy { fill: #4493f8 } .etcd { fill: #545d68 } .limit { stroke: #ffa657 }
-}`;
 
 /** @returns null if no regions were measured */
 export function chartOf(results: Results): string | null {
@@ -78,18 +71,6 @@ function drawPanel({ part, series }: Panel, top: number): string[] {
   return [text("left name", margin, top + 18, `${regions.length} regions, by the region of the client`), ...groups];
 }
 
-function rectangle(kind: string, x: number, y: number, across: number, down: number): string {
-  return `<rect class="${kind}" x="${round(x)}" y="${round(y)}" width="${round(across)}" height="${round(down)}"/>`;
-}
-
 function limitLine(from: number, to: number, y: number): string {
   return `<path class="limit" d="M${round(from)} ${round(y)}H${round(to)}"/>`;
-}
-
-function text(kind: string, x: number, y: number, content: string): string {
-  return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${content}</text>`;
-}
-
-function round(coordinate: number): number {
-  return Math.round(10 * coordinate) / 10;
 }

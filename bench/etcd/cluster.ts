@@ -5,13 +5,20 @@ import type { RelayedMember } from "./relay.ts";
 export type Cluster = {
   readonly store: Load["store"];
   readonly version: string;
+  /** A baseline may be older than bounded reads. */
+  readonly hasBoundedReads: boolean;
   readonly endpoints: readonly string[];
   readonly peers: readonly RelayedMember[];
   /** How long after a pause it may still begin work that the pause caused. Until then it may look idle. */
   readonly resumeMs: number;
   /** The processes of all members, and Temporal's if the store has it. */
   pids(): { readonly store: readonly number[]; readonly temporal: readonly number[] };
+  /** The processes that serve clients. */
+  serverPids(): readonly number[];
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
+  /** Ends all processes of a member by SIGKILL. They stay down until `restart`, and are no incident. */
+  kill(member: number): Promise<void>;
+  restart(member: number): Promise<void>;
   /** Waits until every member serves, and makes this member the leader if the store has one. */
   untilReady(leader: number): Promise<void>;
   /** The index of the leader, or null if the store has none. */

@@ -10,7 +10,7 @@ import { startEpoxy } from "./epoxy-cluster.ts";
 import { startEtcd } from "./etcd-cluster.ts";
 import { writeResults } from "./files.ts";
 import { regionParts, regionsOf } from "./network.ts";
-import { measureMachine, measureRegions, type Sitting } from "./parts.ts";
+import { measureLoss, measureMachine, measureRegions, type Sitting } from "./parts.ts";
 import {
   type Build,
   buildCommit,
@@ -52,14 +52,15 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   const has = (part: Settings["parts"][number]) => settings.parts.includes(part);
   progress(`etcd ${programs.etcd.version} (${programs.etcd.path}); the raw figures go to ${settings.out}`);
 
-  const widest = regionParts.findLast(has);
+  const widest = regionParts.findLast(has) ?? (has("loss") ? "three" : undefined);
   if (widest !== undefined)
     results.roundTrips.push(...(await withScope(signal, (scope) => measureRoundTrips(scope, programs.goTool, regionsOf[widest]))));
-  if (has("machine") || has("three")) {
+  if (has("machine") || has("three") || has("loss")) {
     await withScope(signal, async (scope) => {
       const sitting = { ...base, candidates: await startCandidates(scope, base, programs, 3) };
       if (has("machine")) await measureMachine(sitting);
       if (has("three")) await measureRegions(sitting, "three", has("machine"));
+      if (has("loss")) await measureLoss(sitting, has("machine") || has("three"));
     });
   }
   if (has("five")) {
@@ -114,6 +115,7 @@ function beginSitting(settings: Settings, { baseline }: Programs): Base {
       results.runs.push(run);
       writeResults(settings.out, results);
     },
+    save: () => writeResults(settings.out, results),
     progress: (text) => console.error(`${new Date(Date.now() - startedMs).toISOString().slice(11, 19)} ${text}`),
   };
 }

@@ -38,15 +38,24 @@ export async function startEpoxy(scope: Scope, build: Build, { members, port, on
   return {
     store: "epoxy",
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
+    hasBoundedReads: await hasBoundedReads(first),
     endpoints,
     peers: places.map((place) => ({ target: new URL(peerUrl(place)).host, header: `epoxy-from: ${idOf(place)}` })),
     resumeMs,
     pids: () => pidsOf(cluster),
+    serverPids: () => cluster.datacenters().flatMap((each) => each.pids().server),
     signal: (name) => signalAll(cluster, name),
+    kill: (member) => cluster.killDatacenter(member + 1),
+    restart: (member) => cluster.reviveDatacenter(member + 1),
     untilReady: () => untilReady(endpoints, signal),
     leader: async () => null,
     setPeerUrls: (urls) => setPeerUrls(places, urls, signal),
   };
+}
+
+async function hasBoundedReads(place: DatacenterPlace): Promise<boolean> {
+  const response = await fetch(`${apiUrl(place)}/openapi.json`);
+  return (await response.text()).includes('"maxAgeMs"');
 }
 
 function pidsOf(cluster: LocalCluster): ReturnType<Cluster["pids"]> {

@@ -11,15 +11,13 @@ import { CommandError } from "../../cli/exit.ts";
 import type { Scope } from "../paired/run.ts";
 import type { Cluster, ClusterPlan } from "./cluster.ts";
 import { startLineProcess } from "./line-process.ts";
+import { electionTimeoutMs } from "./network.ts";
 import type { Etcd } from "./programs.ts";
 import { batchKeys } from "./workloads.ts";
 
 type Member = { readonly name: string; readonly clientUrl: string; readonly peerUrl: string };
 /** See go/admin.go. */
 type AdminRequest = { readonly endpoints: readonly string[]; readonly leader?: number; readonly peerUrls?: readonly string[] };
-
-/** etcd's tuning guide recommends at least ten times the longest round trip. */
-const electionTimeoutMs = 2_500;
 
 export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: ClusterPlan): Promise<Cluster> {
   for (let port = plan.port; port < plan.port + 2 * plan.members; port++)
@@ -45,17 +43,26 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     watchdog.end();
   });
   await admin.call({ endpoints });
+  const serverPids = () => processes.map((each) => each.pid()).filter((pid) => pid !== null);
   return {
     store: "etcd",
     version: `etcd ${etcd.version}`,
+    hasBoundedReads: false,
     endpoints,
     peers: members.map(({ peerUrl }) => ({ target: new URL(peerUrl).host, header: `x-peerurls: ${peerUrl}` })),
     resumeMs: 0,
-    pids: () => ({ store: processes.map((each) => each.pid()).filter((pid) => pid !== null), temporal: [] }),
+    pids: () => ({ store: serverPids(), temporal: [] }),
+    serverPids,
     signal(signal) {
       for (const each of processes) each.signal(signal);
     },
-    untilReady: async (leader) => void (await admin.call({ endpoints, leader })),
+    kill: async (member) => processes[member]?.kill(),
+    restart: async (member) => processes[member]?.start(),
+    async untilReady(leader) {
+      // A leadership transfer to a member that has not caught up would wait for its timeout.
+      await admin.call({ endpoints });
+      await admin.call({ endpoints, leader });
+    },
     leader: () => admin.call({ endpoints }),
     async setPeerUrls(peerUrls) {
       await admin.call({ endpoints, peerUrls });
@@ -77,7 +84,7 @@ function specOf(etcd: Etcd, folder: string, { name, clientUrl, peerUrl }: Member
     "listen-peer-urls": peerUrl,
     "initial-advertise-peer-urls": peerUrl,
     "initial-cluster": all.map((each) => `${each.name}=${each.peerUrl}`).join(","),
-    "election-timeout": electionTimeoutMs,
+    "election-timeout": electionTimeoutMs[all.length > 3 ? "five" : "three"],
     "max-txn-ops": batchKeys,
     "quota-backend-bytes": 8 * 2 ** 30,
     "log-level": "error",

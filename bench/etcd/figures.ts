@@ -21,8 +21,12 @@ export function cpuMsPerKey(run: Run, workload: Workload, group: keyof CpuMs): n
   return (run.cpuMs?.[group] ?? Number.NaN) / (run.requests * workload.keysPerRequest);
 }
 
+export function p50Of(workload: Workload): Figure {
+  return { title: `${workload.title}: p50 in ms`, workload, digits: 2, of: (run) => run.p50Ms };
+}
+
 const { single } = onMachine;
-export const singleP50: Figure = { title: `${single.title}: p50 in ms`, workload: single, digits: 2, of: (run) => run.p50Ms };
+export const singleP50 = p50Of(single);
 export const singleCpu: Figure = {
   title: `${single.title}: CPU time of all processes in ms`,
   workload: single,
@@ -36,14 +40,18 @@ export const bytesPerKey: Figure = {
   of: (run) => (run.peerBytes ?? Number.NaN) / (run.requests * batchKeys),
 };
 
+function runsFor(results: Results, { workload }: Figure, candidate: CandidateId): Run[] {
+  return runsOf(results, "machine", candidate === "etcd" ? (workload.etcdCounterpart ?? workload) : workload, candidate);
+}
+
 export function valuesOf(results: Results, figure: Figure, candidate: CandidateId): number[] {
-  return runsOf(results, "machine", figure.workload, candidate).map(figure.of).filter(Number.isFinite);
+  return runsFor(results, figure, candidate).map(figure.of).filter(Number.isFinite);
 }
 
 /** The ratio within each round that both candidates have finished. */
 export function pairedRatios(results: Results, figure: Figure, candidate: CandidateId, reference: CandidateId): number[] {
-  const references = runsOf(results, "machine", figure.workload, reference);
-  return runsOf(results, "machine", figure.workload, candidate)
+  const references = runsFor(results, figure, reference);
+  return runsFor(results, figure, candidate)
     .flatMap((run) => references.filter(({ round }) => round === run.round).map((other) => figure.of(run) / figure.of(other)))
     .filter(Number.isFinite);
 }

@@ -1,8 +1,9 @@
-/** The JSON file of a comparison, and the chart beside it. */
+/** The JSON file of a comparison, and the charts beside it. */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { CommandError, messageOf } from "../../cli/exit.ts";
 import { chartOf } from "./chart.ts";
+import { lossChartOf } from "./loss-chart.ts";
 import type { Results } from "./results.ts";
 
 /** Replaces the file atomically, so that an interruption leaves the previous results. */
@@ -23,11 +24,12 @@ export function readResults(file: string): Results {
   }
 }
 
-/** @returns the path of the chart, or null if no regions were measured */
-export function writeChart(resultsFile: string, results: Results): string | null {
-  const chart = chartOf(results);
-  if (chart === null) return null;
-  const file = resultsFile.replace(/\.json$/, ".svg");
-  writeFileSync(file, chart);
-  return file;
+/** @returns the paths of the charts whose parts were measured */
+export function writeCharts(resultsFile: string, results: Results): string[] {
+  return Object.entries({ ".svg": chartOf(results), "-loss.svg": lossChartOf(results) }).flatMap(([ending, chart]) => {
+    if (chart === null) return [];
+    const file = resultsFile.replace(/\.json$/, ending);
+    writeFileSync(file, chart);
+    return [file];
+  });
 }

@@ -6,13 +6,15 @@ export type Load = {
   readonly endpoints: readonly string[];
   /** Spread evenly over the endpoints, from the first. */
   readonly clients: number;
-  /** Writes and batches have new keys. Reads are of one key. */
+  /** Writes and batches have new keys. Reads are of preloaded keys, and fail if they find no value. */
   readonly operation: "write" | "read" | "batch";
   readonly keysPerRequest: number;
   /** The share of writes that go to one common key. */
   readonly conflictShare: number;
-  /** Without it, reads are linearizable. `local` is etcd's serializable read. `bounded` has `maxAgeMs=1000`, and only Epoxy has it. */
-  readonly readMode?: "local" | "bounded" | undefined;
+  /** Without it, reads are linearizable. `bounded` has `maxAgeMs=1000`. In etcd each of these is a serializable read. */
+  readonly readMode?: "local" | "optimistic" | "bounded" | undefined;
+  /** The number of keys from which each read chooses uniformly. Default 1. */
+  readonly readKeys?: number | undefined;
   /** In a timed run, each client begins one request in this interval, so that slow requests are as frequent as fast ones. */
   readonly intervalMs?: number | undefined;
   /** In a timed run, this many more clients at each endpoint write new keys. Their latencies are not measured. */

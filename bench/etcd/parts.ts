@@ -5,8 +5,9 @@ import { formatNumber } from "../paired/report.ts";
 import { inTurn } from "../paired/rounds.ts";
 import type { Candidate } from "./candidate.ts";
 import type { Length } from "./load.ts";
-import { leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
-import { nameOf, type Results, type Run } from "./results.ts";
+import { faults, keyClasses, keyTitles, longestPauseMs, lossTimingOf } from "./loss.ts";
+import { electionTimeoutMs, leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
+import { nameOf, type Results, type Run, type Usage } from "./results.ts";
 import type { Settings } from "./settings.ts";
 import { acrossRegions, countedBatches, onMachine, type Part, underWrites, type Workload } from "./workloads.ts";
 
@@ -16,6 +17,8 @@ export type Sitting = {
   readonly candidates: readonly Candidate[];
   /** Adds a run to the results, and saves them. */
   record(run: Run): void;
+  /** Saves the results after any other change. */
+  save(): void;
   progress(text: string): void;
 };
 type Turn = Pick<Run, "part" | "round" | "leader"> & { readonly candidate: Candidate };
@@ -26,24 +29,37 @@ const regionsTimeFactor = 1.5;
 const boundedRampSeconds = 1;
 /** The batches of one count of bytes, for each second of `--seconds`. */
 const countedBatchesPerSecond = 6;
+/** /proc counts CPU time in ticks of 10 ms, of which an idle cluster uses few. */
+const idleTimeFactor = 5;
+/** The writes that warm up a restarted member, for each second of `--seconds`. */
+const rewarmWritesPerSecond = 1_000;
 
 /** etcd's leader is the first member, to which a single client and the Node service connect. */
 export async function measureMachine(sitting: Sitting): Promise<void> {
-  const { candidates, settings } = sitting;
+  const { candidates, settings, results } = sitting;
   const { pairs, seconds } = settings;
-  const timed = { rampSeconds: seconds / 8, seconds };
+  const timed = (workload: Workload) => ({ rampSeconds: rampSecondsOf(workload, seconds / 8), seconds });
+  const workloadsOf = ({ id, hasBoundedReads }: Candidate) =>
+    Object.values<Workload>(onMachine).filter(({ etcdCounterpart, readMode }) =>
+      id === "etcd" ? etcdCounterpart === undefined : readMode !== "bounded" || hasBoundedReads,
+    );
+  const usage: Usage[] = [];
+  results.usage = usage;
   const turnOf = (candidate: Candidate, round: Run["round"]): Turn => ({ part: "machine", candidate, round, leader: null });
-  const { writes64, ...others } = onMachine;
+  const { single, writes64 } = onMachine;
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
-      for (const workload of [onMachine.single, writes64]) sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed));
-      await warmUp(sitting, "machine", candidate, [writes64, ...Object.values(others)]);
+      usage.push({ candidate: candidate.id, idleCpuPercent: await candidate.idleCpuPercent(idleTimeFactor * seconds), serverMiB: [] });
+      for (const workload of [single, writes64]) sitting.record(await run(sitting, turnOf(candidate, "cold"), workload, timed(workload)));
+      await warmUp(sitting, "machine", candidate, [writes64, ...workloadsOf(candidate).filter((each) => each !== writes64)]);
     });
   }
   for (let round = 0; round < pairs; round++) {
     for (const candidate of inTurn(candidates, round)) {
       await candidate.takeTurn(0, async () => {
-        for (const workload of Object.values(onMachine)) sitting.record(await run(sitting, turnOf(candidate, round), workload, timed));
+        for (const workload of workloadsOf(candidate))
+          sitting.record(await run(sitting, turnOf(candidate, round), workload, timed(workload)));
+        usage.find((each) => each.candidate === candidate.id)?.serverMiB.push(...candidate.serverMiB());
       });
     }
   }
@@ -70,8 +86,7 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
   const regions: readonly Region[] = regionsOf[part];
   const seconds = regionsTimeFactor * settings.seconds;
   const all: Workload[] = [...(settings.only === null ? Object.values(acrossRegions) : []), ...Object.values(underWrites)];
-  // A baseline may be older than bounded reads.
-  const workloadsOf = ({ id }: Candidate) => all.filter(({ readMode }) => readMode !== "bounded" || id === "epoxy");
+  const workloadsOf = ({ hasBoundedReads }: Candidate) => all.filter(({ readMode }) => readMode !== "bounded" || hasBoundedReads);
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
       await warmUp(sitting, part, candidate, [...(isWarm ? [] : [onMachine.writes64]), ...workloadsOf(candidate)]);
@@ -84,7 +99,7 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
         await candidate.takeTurn(leader === null ? 0 : regions.indexOf(leader), async () => {
           await candidate.delay(regions);
           for (const workload of workloadsOf(candidate)) {
-            const rampSeconds = Math.max(seconds / 10, workload.readMode === "bounded" ? boundedRampSeconds : 0);
+            const rampSeconds = rampSecondsOf(workload, seconds / 10);
             const measured = await run(sitting, { part, candidate, round, leader }, workload, { rampSeconds, seconds });
             // Local and bounded reads need no quorum.
             if (workload.readMode === undefined) checkDelayed(measured, regions);
@@ -94,6 +109,43 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
       }
     }
   }
+}
+
+/** The lost region moves on in each round, and etcd's leader is in it. @param isWarm whether an earlier part has run on the clusters */
+export async function measureLoss(sitting: Sitting, isWarm: boolean): Promise<void> {
+  const { candidates, settings, results } = sitting;
+  const regions = regionsOf.three;
+  const timing = lossTimingOf(settings.seconds);
+  const rewarm = { count: Math.ceil(rewarmWritesPerSecond * settings.seconds) };
+  for (const candidate of candidates) {
+    await candidate.takeTurn(0, async () => {
+      if (!isWarm) await warmUp(sitting, "loss", candidate, [onMachine.writes64, acrossRegions.single]);
+      await candidate.useRelay();
+    });
+  }
+  for (let round = 0; round < settings.pairs; round++) {
+    const member = round % regions.length;
+    const lost = regions[member] as Region;
+    for (const candidate of inTurn(candidates, round)) {
+      await candidate.takeTurn(member, async () => {
+        // The previous turn ended with a restart.
+        sitting.record(await run(sitting, { part: "loss", candidate, round: "warm-up", leader: null }, acrossRegions.conflicts, rewarm));
+        await candidate.delay(regions);
+        for (const fault of faults) {
+          const survivors = await candidate.lose(member, fault, timing);
+          const loss = { candidate: candidate.id, round, fault, lost, timing, electionTimeoutMs: electionTimeoutMs.three, survivors };
+          results.losses = [...(results.losses ?? []), loss];
+          sitting.save();
+          const pauses = keyClasses.map((keys) => `${formatNumber(longestPauseMs(loss, keys))} ms for ${keyTitles[keys]}`).join(", ");
+          sitting.progress(`loss, round ${round + 1}, ${nameOf(results, candidate.id)}, ${fault} of ${lost}: longest pause ${pauses}`);
+        }
+      });
+    }
+  }
+}
+
+function rampSecondsOf({ readMode }: Workload, usualSeconds: number): number {
+  return Math.max(usualSeconds, readMode === "bounded" ? boundedRampSeconds : 0);
 }
 
 async function warmUp(sitting: Sitting, part: Part, candidate: Candidate, workloads: readonly Workload[]): Promise<void> {

@@ -1,4 +1,4 @@
-/** Controls the relay of go/relay.go, which delays the traffic between the members of one cluster. */
+/** Controls the relay of go/relay.go, which delays or partitions the traffic between the members of one cluster. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { host } from "../../cli/dev/layout.ts";
@@ -16,10 +16,18 @@ export type Relay = {
   readonly urls: readonly string[];
   /** @param regions of the members; null for no delay */
   setDelays(regions: readonly Region[] | null): Promise<void>;
+  /** Stops forwarding between this member and the others, without closing a connection. */
+  partition(member: number): Promise<void>;
+  heal(): Promise<void>;
   /** All bytes that it has forwarded. */
   bytes(): Promise<number>;
 };
-type Request = { readonly members?: readonly RelayedMember[]; readonly oneWayMs?: readonly (readonly number[])[] };
+type Request = {
+  readonly members?: readonly RelayedMember[];
+  readonly oneWayMs?: readonly (readonly number[])[];
+  readonly partition?: number;
+  readonly heal?: true;
+};
 type State = { readonly ports: readonly number[]; readonly bytes: number };
 
 const pings = 11;
@@ -34,6 +42,8 @@ export async function startRelay(scope: Scope, goTool: string, members: readonly
       const delays = regions?.map((from) => regions.map((to) => roundTripMs(from, to) / 2));
       await relay.call({ oneWayMs: delays ?? members.map(() => members.map(() => 0)) });
     },
+    partition: async (member) => void (await relay.call({ partition: member })),
+    heal: async () => void (await relay.call({ heal: true })),
     bytes: async () => (await relay.call({})).bytes,
   };
 }

@@ -1,6 +1,6 @@
 /** The results as Markdown. A table is left out if its part has not run. */
 import { roundTripMs } from "../../cli/dev/wan.ts";
-import { formatNumber, formatSpread } from "../paired/report.ts";
+import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
 import {
   bytesPerKey,
@@ -9,6 +9,7 @@ import {
   multipleOfLimit,
   multiplesOfLocal,
   type Percentile,
+  p50Of,
   pairedRatios,
   rateOf,
   seriesOf,
@@ -17,14 +18,13 @@ import {
   titleOf,
   valuesOf,
 } from "./figures.ts";
+import { lossSections } from "./loss-report.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results, runsOf } from "./results.ts";
 import { summaryRows } from "./summary.ts";
-import { acrossRegions, onMachine, readsBesideWrites, underWrites } from "./workloads.ts";
+import { buildsOf, namesOf, number, section, spread } from "./tables.ts";
+import { acrossRegions, onMachine, readsBesideWrites, underWrites, type Workload } from "./workloads.ts";
 
-type Row = readonly string[];
-
-const absent = "not measured";
 const percentiles: readonly Percentile[] = ["p50Ms", "p99Ms"];
 
 export function reportOf(results: Results): string {
@@ -33,8 +33,10 @@ export function reportOf(results: Results): string {
     summary(results),
     machine(results),
     cpuTime(results),
+    usage(results),
     cold(results),
     ...regionParts.flatMap((part) => [regions(results, part), reads(results, part)]),
+    ...lossSections(results),
     roundTrips(results),
     failures(results),
   ];
@@ -63,16 +65,37 @@ function summary(results: Results): string | null {
 
 function machine(results: Results): string | null {
   const [candidates, builds] = [["etcd" as const, ...buildsOf(results)], buildsOf(results)];
-  const rates = Object.values(onMachine).flatMap((workload) => (workload === onMachine.single ? [] : [rateOf(workload)]));
-  const rows = [singleP50, singleCpu, ...rates, bytesPerKey]
+  const others = Object.values<Workload>(onMachine)
+    .filter((workload) => workload !== onMachine.single)
+    .map((workload) => (workload.clients(3) === 1 ? p50Of(workload) : rateOf(workload)));
+  const pairs = builds.map((build): [CandidateId, CandidateId] => [build, "etcd"]);
+  if (results.baseline !== null) pairs.push(["epoxy", "baseline"]);
+  const rows = [singleP50, singleCpu, ...others, bytesPerKey]
     .filter((figure) => valuesOf(results, figure, "epoxy").length > 0)
     .map((figure) => [
       figure.title,
       ...candidates.map((candidate) => spread(valuesOf(results, figure, candidate), figure.digits)),
-      ...builds.map((build) => spread(pairedRatios(results, figure, build, "etcd"), 2)),
+      ...pairs.map((pair) => spread(pairedRatios(results, figure, ...pair), 2)),
     ]);
-  const head = ["what", ...namesOf(results, candidates), ...namesOf(results, builds).map((name) => `${name} / etcd`)];
-  return section("One machine", "Each store has three members. Ratios are taken within a round.", head, rows, 1);
+  const head = ["what", ...namesOf(results, candidates), ...pairs.map((pair) => namesOf(results, pair).join(" / "))];
+  const text = [
+    "Each store has three members. Ratios are taken within a round.",
+    "Local, optimistic and bounded (`maxAgeMs=1000`) reads are compared with etcd's serializable reads.",
+  ].join(" ");
+  return section("One machine", text, head, rows, 1);
+}
+
+function usage(results: Results): string | null {
+  const rows = (results.usage ?? []).map(({ candidate, idleCpuPercent, serverMiB }) => [
+    nameOf(results, candidate),
+    number(idleCpuPercent ?? Number.NaN, 1),
+    spread(serverMiB, 0),
+  ]);
+  const text = [
+    "The idle CPU time is that of all members before the first request, without Temporal.",
+    "The resident memory is that of each server process (etcd: each member) at the end of each turn.",
+  ].join(" ");
+  return section("Idle CPU time and memory", text, ["store", "idle, % of a core", "a server's memory, MiB"], rows, 1);
 }
 
 function cpuTime(results: Results): string | null {
@@ -164,31 +187,7 @@ function failures(results: Results): string {
       formatNumber(failed),
     ]);
   const text = "A failed request was retried, and its latency includes all attempts.";
-  const requests = section("Failed requests", text, ["run", "store", "first error", "failed"], rows, 3) ?? "No request failed.";
+  const none = results.losses === undefined ? "No request failed." : "No request failed, except while a region was lost.";
+  const requests = section("Failed requests", text, ["run", "store", "first error", "failed"], rows, 3) ?? none;
   return [requests, ...results.incidents.map((incident) => `**Incident.** ${incident}`)].join("\n\n");
-}
-
-/** The earlier build is first. */
-function buildsOf({ baseline }: Results): CandidateId[] {
-  return baseline === null ? ["epoxy"] : ["baseline", "epoxy"];
-}
-
-function namesOf(results: Results, candidates: readonly CandidateId[]): string[] {
-  return candidates.map((candidate) => nameOf(results, candidate));
-}
-
-function spread(values: readonly number[], digits: number): string {
-  return values.length > 1 ? formatSpread(values, digits) : number(values[0] ?? Number.NaN, digits);
-}
-
-function number(value: number, digits: number): string {
-  return Number.isFinite(value) ? formatNumber(value, digits) : absent;
-}
-
-/** @param textColumns the leading columns, which are aligned left  @returns null without rows */
-function section(title: string, text: string, head: Row, rows: readonly Row[], textColumns: number): string | null {
-  if (rows.length === 0) return null;
-  const rule = head.map((_, column) => (column < textColumns ? "---" : "---:"));
-  const table = [head, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
-  return [`### ${title}`, text, table].filter((block) => block !== "").join("\n\n");
 }

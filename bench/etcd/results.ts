@@ -1,6 +1,7 @@
 /** The raw figures of a comparison, from which the tables and the chart are computed. */
 import type { Region } from "../../cli/dev/wan.ts";
 import type { Measured } from "./load.ts";
+import type { LossRun } from "./loss.ts";
 import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
 
 export type CandidateId = "etcd" | "epoxy" | "baseline";
@@ -20,6 +21,8 @@ export type Run = Measured & {
   /** What the members sent to each other. Only runs that count it have it. */
   readonly peerBytes?: number;
 };
+/** `idleCpuPercent` is of one core, and null if a process ended meanwhile. `serverMiB` has each server after each turn. */
+export type Usage = { readonly candidate: CandidateId; readonly idleCpuPercent: number | null; readonly serverMiB: number[] };
 export type RoundTrip = { readonly from: Region; readonly to: Region; readonly measuredMs: number };
 
 export type Results = {
@@ -35,6 +38,10 @@ export type Results = {
   /** Through the relay. */
   readonly roundTrips: RoundTrip[];
   readonly runs: Run[];
+  /** Absent without the part `machine`, and in older files. */
+  usage?: Usage[];
+  /** Absent without the part `loss`. */
+  losses?: LossRun[];
   /** What may have distorted the figures, such as a process that died. */
   readonly incidents: string[];
 };

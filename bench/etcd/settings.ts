@@ -42,15 +42,18 @@ export function settingsOf(options: Options): Settings {
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
   const only = onlyOf(options);
   const defaults = only === null ? { parts, pairs: "5", writes: "100000" } : { parts: regionParts, pairs: "3", writes: "5000" };
+  const chosen = partsOf(options.parts ?? defaults.parts.join(","));
+  // The load during a loss is light, so timeouts set its figures and the JIT compiler hardly does.
+  const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "500" } : { writes: defaults.writes, single: "20000" };
   return {
-    parts: partsOf(options.parts ?? defaults.parts.join(",")),
+    parts: chosen,
     only,
     baseline: options.baseline ?? null,
     pairs: integer("--pairs", options.pairs ?? defaults.pairs, { min: 1, max: 100 }),
     seconds: numberOf("--seconds", options.seconds ?? "2", 0.1, 600),
     warmUp: {
-      writes: integer("--warmup-writes", options["warmup-writes"] ?? defaults.writes, countRange),
-      single: only !== null ? 0 : integer("--warmup-single", options["warmup-single"] ?? "20000", countRange),
+      writes: integer("--warmup-writes", options["warmup-writes"] ?? warmUp.writes, countRange),
+      single: only !== null ? 0 : integer("--warmup-single", options["warmup-single"] ?? warmUp.single, countRange),
     },
     out: jsonFile("--out", options.out ?? join(packageRoot, ".epoxy", `etcd-${time}.json`)),
     from: options.from === undefined ? null : jsonFile("--from", options.from),
@@ -62,6 +65,7 @@ function onlyOf({ only, parts = "", "warmup-single": single }: Options): Setting
   if (only === undefined) return null;
   if (only !== "reads") throw new UsageError(`--only takes reads, not ${JSON.stringify(only)}`);
   if (parts.split(",").includes("machine")) throw new UsageError("--only reads measures across regions: leave machine out of --parts");
+  if (parts.split(",").includes("loss")) throw new UsageError("--only reads loses no region: leave loss out of --parts");
   if (single !== undefined) throw new UsageError("--only reads has no single writers: leave out --warmup-single");
   return only;
 }

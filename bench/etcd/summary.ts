@@ -5,12 +5,14 @@ import {
   multipleOfLimit,
   multiplesOfLocal,
   type Percentile,
+  p50Of,
   pairedRatios,
   pooledLocalShare,
   rateOf,
   singleCpu,
   singleP50,
 } from "./figures.ts";
+import { type Fault, faults, type KeyClass, keyClasses, keyTitles, longestPauseMs, lossesOf, quorumMs } from "./loss.ts";
 import { type RegionPart, regionParts } from "./network.ts";
 import { type CandidateId, type Results, runsOf } from "./results.ts";
 import { acrossRegions, onMachine, underWrites, type Workload } from "./workloads.ts";
@@ -28,6 +30,9 @@ export const summaryRows: readonly SummaryRow[] = [
   toLimit(acrossRegions.single, "p50Ms"),
   toLimit(acrossRegions.many, "p50Ms"),
   ...regionParts.flatMap(boundedReads),
+  ...faults.flatMap(pauses),
+  ...[onMachine.local64, onMachine.optimistic64, onMachine.bounded64, onMachine.linearizable64].map(rateOf).map(toEtcd),
+  ...[onMachine.local1, onMachine.linearizable1].map(p50Of).map(toEtcd),
   toEtcd(singleP50),
   toEtcd(singleCpu),
   toEtcd(rateOf(onMachine.writes64)),
@@ -62,7 +67,32 @@ function boundedReads(part: RegionPart): SummaryRow[] {
   ];
 }
 
+/** Each round counts with the survivor that has the higher figure. */
+function pauses(fault: Fault): SummaryRow[] {
+  const titleOf = (keys: KeyClass) => `a region is lost by a ${fault}: longest pause, ${keyTitles[keys]}`;
+  return [
+    {
+      title: titleOf("fresh"),
+      reference: "the round trip to the new quorum",
+      ratios: (results, candidate) => lossesOf(results, fault, candidate).map((run) => longestPauseMs(run, "fresh") / quorumMs(run.lost)),
+    },
+    ...keyClasses.map(
+      (keys): SummaryRow => ({
+        title: titleOf(keys),
+        reference: "etcd",
+        ratios: (results, candidate) =>
+          lossesOf(results, fault, candidate).flatMap((run) =>
+            lossesOf(results, fault, "etcd")
+              .filter(({ round }) => round === run.round)
+              .map((etcd) => longestPauseMs(run, keys) / longestPauseMs(etcd, keys)),
+          ),
+      }),
+    ),
+  ];
+}
+
 function toEtcd(figure: Figure): SummaryRow {
-  const reference = figure.workload.generator === "node" ? "etcd with `etcd3`" : "etcd";
+  const { generator, readMode } = figure.workload;
+  const reference = generator === "node" ? "etcd with `etcd3`" : readMode === undefined ? "etcd" : "etcd's serializable reads";
   return { title: figure.title, reference, ratios: (results, candidate) => pairedRatios(results, figure, candidate, "etcd") };
 }

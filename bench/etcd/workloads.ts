@@ -1,15 +1,18 @@
 /** What is measured. A workload that is added to a list here is warmed up, measured and reported. */
 import type { Load } from "./load.ts";
 
-export const parts = ["machine", "three", "five"] as const;
+export const parts = ["machine", "three", "loss", "five"] as const;
 export type Part = (typeof parts)[number];
 export type WarmUpCounts = { readonly writes: number; readonly single: number };
 
-export type Workload = Pick<Load, "operation" | "keysPerRequest" | "conflictShare" | "readMode" | "intervalMs" | "writersEach"> & {
+type Requests = Pick<Load, "operation" | "keysPerRequest" | "conflictShare" | "readMode" | "readKeys" | "intervalMs" | "writersEach">;
+export type Workload = Requests & {
   /** Identifies its runs in the JSON file. */
   readonly id: string;
   readonly title: string;
   readonly generator: "go" | "node";
+  /** If etcd lacks this workload, the one whose runs stand for etcd. */
+  readonly etcdCounterpart?: Workload;
   clients(members: number): number;
   /** The requests of its warm-up. 0 if another workload warms up the same code. */
   warmUp(counts: WarmUpCounts): number;
@@ -24,10 +27,29 @@ function shareOfWrites(share: number): Workload["warmUp"] {
   return (counts) => Math.ceil(share * counts.writes);
 }
 
+function readsOf(kind: string, clients: 1 | 64): Workload {
+  return {
+    ...reads,
+    id: `read-${kind}-${clients}`,
+    title: `${kind} reads of 10,000 keys, ${clients === 1 ? "one client" : `${clients} clients`}`,
+    readKeys: 10_000,
+    clients: () => clients,
+    warmUp: clients === 1 ? (counts) => Math.ceil(counts.single / 4) : shareOfWrites(0.3),
+  };
+}
+const local64: Workload = { ...readsOf("local", 64), readMode: "local" };
+
 /** In the order of a turn. The light ones are first, so that the deferred work of the heavy ones does not fall into their runs. */
 export const onMachine = {
   single: { ...writes, id: "write-1", title: "writes, one client", clients: () => 1, warmUp: (counts) => counts.single },
-  reads: { ...reads, id: "read-64", title: "linearizable reads, 64 clients", clients: () => 64, warmUp: shareOfWrites(0.2) },
+  local1: { ...readsOf("local", 1), readMode: "local" },
+  linearizable1: readsOf("linearizable", 1),
+  local64,
+  optimistic64: { ...readsOf("optimistic", 64), readMode: "optimistic", etcdCounterpart: local64 },
+  linearizable64: readsOf("linearizable", 64),
+  reads: { ...reads, id: "read-64", title: "linearizable reads of one key, 64 clients", clients: () => 64, warmUp: shareOfWrites(0.2) },
+  // After the other reads, because its barriers go on for a while.
+  bounded64: { ...readsOf("bounded", 64), readMode: "bounded", etcdCounterpart: local64 },
   writes64: { ...writes, id: "write-64", title: "writes, 64 clients", clients: () => 64, warmUp: shareOfWrites(1) },
   writes256: { ...writes, id: "write-256", title: "writes, 256 clients", clients: () => 256 },
   service64: { ...service, id: "service-64", title: "a Node service, 64 calls", clients: () => 64, warmUp: shareOfWrites(0.2) },

@@ -61,7 +61,7 @@ func reconcile(members []*clientv3.Client, request adminRequest) (int, error) {
 	}
 	// A linearizable read shows that a member is connected, and has applied all that was committed.
 	for _, member := range members {
-		if _, err := member.Get(ctx, readKey); err != nil {
+		if _, err := member.Get(ctx, readKey(0)); err != nil {
 			return 0, err
 		}
 	}

@@ -48,7 +48,7 @@ func (c etcdClient) write(ctx context.Context, key string) error {
 
 func (c etcdClient) read(ctx context.Context, key, mode string) (bool, error) {
 	var options []clientv3.OpOption
-	if mode == "local" {
+	if mode != "" {
 		options = append(options, clientv3.WithSerializable())
 	}
 	response, err := c.etcd.Get(ctx, key, options...)
@@ -79,7 +79,7 @@ func (c epoxyClient) write(ctx context.Context, key string) error {
 	return err
 }
 
-var readQueries = map[string]string{"local": "?read=local", "bounded": "?maxAgeMs=1000"}
+var readQueries = map[string]string{"local": "?read=local", "optimistic": "?read=optimistic", "bounded": "?maxAgeMs=1000"}
 
 func (c epoxyClient) read(ctx context.Context, key, mode string) (bool, error) {
 	header, err := c.send(ctx, http.MethodGet, "/v1/kv/"+key+readQueries[mode], "", "")

@@ -14,7 +14,8 @@ const (
 	failureBackoff = 10 * time.Millisecond
 	// Keys have 16 bytes.
 	contendedKey = "contended-key-00"
-	readKey      = "read-only-key-00"
+	// preloadBatchKeys is within etcd's default limit for one transaction.
+	preloadBatchKeys = 100
 )
 
 // load and loadResult are Load and Measured of ../load.ts, which explains their fields.
@@ -26,6 +27,7 @@ type load struct {
 	KeysPerRequest int
 	ConflictShare  float64
 	ReadMode       string
+	ReadKeys       int
 	IntervalMs     int
 	WritersEach    int
 	Count          int
@@ -43,7 +45,11 @@ type loadResult struct {
 }
 
 // A generator numbers its runs, so that each run writes new keys.
-type generator struct{ runs int }
+type generator struct {
+	runs int
+	// preloaded is the number of keys that all members have for reads.
+	preloaded int
+}
 
 type operation func(ctx context.Context, c client, newKey func() string) error
 
@@ -57,9 +63,8 @@ func operationOf(l load, t *tally) (operation, error) {
 			return c.write(ctx, newKey())
 		}, nil
 	case "read":
-		// run writes this key beforehand.
 		return func(ctx context.Context, c client, _ func() string) error {
-			isLocal, err := c.read(ctx, readKey, l.ReadMode)
+			isLocal, err := c.read(ctx, readKey(rand.IntN(l.ReadKeys)), l.ReadMode)
 			if err == nil && l.ReadMode == "bounded" {
 				t.countBounded(isLocal)
 			}
@@ -82,6 +87,7 @@ func (g *generator) run(l load) (loadResult, error) {
 	if l.Count > 0 {
 		l.IntervalMs, l.WritersEach = 0, 0
 	}
+	l.ReadKeys = max(1, l.ReadKeys)
 	t := newTally(min(l.Clients, len(l.Endpoints)))
 	operate, err := operationOf(l, t)
 	if err != nil {
@@ -95,13 +101,8 @@ func (g *generator) run(l load) (loadResult, error) {
 		defer clients[i].close()
 	}
 	if l.Operation == "read" {
-		t.untilSuccess(0, func(ctx context.Context) error { return clients[0].write(ctx, readKey) })
-		// A linearizable read waits until the member has the key, which a local read could otherwise miss.
-		for _, c := range clients[:min(l.Clients, len(l.Endpoints))] {
-			t.untilSuccess(unmeasured, func(ctx context.Context) error {
-				_, err := c.read(ctx, readKey, "")
-				return err
-			})
+		if err := g.preload(l, t); err != nil {
+			return loadResult{}, err
 		}
 	}
 
@@ -152,6 +153,35 @@ func (g *generator) run(l load) (loadResult, error) {
 	finished.Wait()
 	return t.result()
 }
+
+// preload writes those keys of a read workload that no earlier run has written.
+func (g *generator) preload(l load, t *tally) (err error) {
+	members := make([]client, len(l.Endpoints))
+	for i, endpoint := range l.Endpoints {
+		if members[i], err = connect(l.Store, endpoint); err != nil {
+			return err
+		}
+		defer members[i].close()
+	}
+	for g.preloaded < l.ReadKeys && t.fatal == nil {
+		keys := make([]string, min(preloadBatchKeys, l.ReadKeys-g.preloaded))
+		for i := range keys {
+			keys[i] = readKey(g.preloaded + i)
+		}
+		t.untilSuccess(unmeasured, func(ctx context.Context) error { return members[0].batch(ctx, keys) })
+		// A linearizable read waits until the member has applied the batch, which a local read could otherwise miss.
+		for _, member := range members {
+			t.untilSuccess(unmeasured, func(ctx context.Context) error {
+				_, err := member.read(ctx, keys[0], "")
+				return err
+			})
+		}
+		g.preloaded += len(keys)
+	}
+	return t.fatal
+}
+
+func readKey(index int) string { return fmt.Sprintf("read-key%08x", index) }
 
 func keySequence(run, client int) func() string {
 	written := 0

@@ -52,7 +52,7 @@ func TestBoundedReadsReportTheirLocalShareBesideWriters(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
 			mutex.Lock()
 			defer mutex.Unlock()
-			if request.Method == http.MethodPut {
+			if request.Method != http.MethodGet {
 				written[request.URL.Path] = true
 			} else if request.URL.RawQuery == "maxAgeMs=1000" {
 				response.Header().Set("Epoxy-Read", served)

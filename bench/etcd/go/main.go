@@ -1,4 +1,4 @@
-// The parts of `npm run bench -- etcd` that need Go: the load generator, the relay and the administration of etcd.
+// The parts of `npm run bench -- etcd` that need Go: the load generators, the relay and the administration of etcd.
 //
 // Each runs as a process of its own, so that its CPU time can be reported apart. It reads one JSON request a line from standard input,
 // and writes any number of {"event":…} lines and then one {"result":…} or {"error":…}. It ends when standard input closes.
@@ -18,12 +18,14 @@ func main() {
 	switch role {
 	case "load":
 		serve(new(generator).run)
+	case "loss":
+		serve(new(generator).runLoss)
 	case "relay":
 		serve(new(relay).handle)
 	case "admin":
 		serve(administer)
 	default:
-		fmt.Fprintln(os.Stderr, "give one of load, relay and admin")
+		fmt.Fprintln(os.Stderr, "give one of load, loss, relay and admin")
 		os.Exit(2)
 	}
 }

@@ -25,11 +25,19 @@ type member struct {
 	Header string
 }
 
-// A relayRequest opens a port for each of Members, or sets the delays. An empty one only returns the state.
+// A relayRequest opens a port for each of Members, sets the delays, or begins or heals a partition. An empty one only returns the state.
 type relayRequest struct {
 	Members []member
 	// OneWayMs is indexed by sender and receiver.
 	OneWayMs [][]float64
+	// Partition is the index of the member to cut off from the others.
+	Partition *int
+	Heal      bool
+}
+
+type partition struct {
+	member int
+	healed chan struct{}
 }
 
 type relayState struct {
@@ -44,6 +52,8 @@ type relay struct {
 	ports    []int
 	oneWayMs atomic.Pointer[[][]float64]
 	bytes    atomic.Int64
+	// partition is nil while all members are connected.
+	partition atomic.Pointer[partition]
 }
 
 func (r *relay) handle(request relayRequest) (relayState, error) {
@@ -60,6 +70,14 @@ func (r *relay) handle(request relayRequest) (relayState, error) {
 	}
 	if request.OneWayMs != nil {
 		r.oneWayMs.Store(&request.OneWayMs)
+	}
+	if request.Heal {
+		if ended := r.partition.Swap(nil); ended != nil {
+			close(ended.healed)
+		}
+	}
+	if request.Partition != nil {
+		r.partition.Store(&partition{*request.Partition, make(chan struct{})})
 	}
 	return relayState{Ports: r.ports, Bytes: r.bytes.Load()}, nil
 }
@@ -83,12 +101,18 @@ func (r *relay) connect(inbound *net.TCPConn, receiver int) {
 	var sender atomic.Int64
 	sender.Store(-1)
 	var recent []byte
+	// A partition holds bytes back until it heals, which is how TCP's retransmissions make packet loss look to both ends.
+	untilConnected := func() {
+		if p := r.partition.Load(); p != nil && (p.member == receiver || p.member == int(sender.Load())) {
+			<-p.healed
+		}
+	}
 	responded := make(chan struct{})
 	go func() {
-		r.forward(outbound.(*net.TCPConn), inbound, func([]byte) time.Duration { return r.delay(receiver, int(sender.Load())) })
+		r.forward(outbound.(*net.TCPConn), inbound, untilConnected, func([]byte) time.Duration { return r.delay(receiver, int(sender.Load())) })
 		close(responded)
 	}()
-	r.forward(inbound, outbound.(*net.TCPConn), func(data []byte) time.Duration {
+	r.forward(inbound, outbound.(*net.TCPConn), untilConnected, func(data []byte) time.Duration {
 		if sender.Load() < 0 {
 			recent = append(recent[max(0, len(recent)-headerBytesMax):], bytes.ToLower(data)...)
 			sender.Store(int64(r.senderIn(recent)))
@@ -116,7 +140,7 @@ func (r *relay) delay(from, to int) time.Duration {
 }
 
 // forward copies one direction in order. It reads on while earlier chunks wait, so that delays do not add up.
-func (r *relay) forward(from, to *net.TCPConn, delayOf func(data []byte) time.Duration) {
+func (r *relay) forward(from, to *net.TCPConn, untilConnected func(), delayOf func(data []byte) time.Duration) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -138,11 +162,13 @@ func (r *relay) forward(from, to *net.TCPConn, delayOf func(data []byte) time.Du
 	defer timer.close()
 	for each := range chunks {
 		exitOn(timer.sleepUntil(each.due))
+		untilConnected()
 		if _, err := to.Write(each.data); err != nil {
 			// This ends the reads, and so the loop.
 			from.Close()
 		}
 	}
+	untilConnected()
 	to.CloseWrite()
 }
 

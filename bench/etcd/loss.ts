@@ -1,0 +1,72 @@
+/** The loss of one of three regions: its load, which go/loss.go generates, and its figures. */
+import { type Region, roundTripMs } from "../../cli/dev/wan.ts";
+import type { Load } from "./load.ts";
+import { regionsOf } from "./network.ts";
+import type { CandidateId, Results } from "./results.ts";
+
+/** In the order of a turn. The kill is last, because a restarted member is cold. */
+export const faults = ["partition", "kill"] as const;
+export type Fault = (typeof faults)[number];
+export const keyClasses = ["fresh", "contended"] as const;
+export type KeyClass = (typeof keyClasses)[number];
+export const keyTitles: Record<KeyClass, string> = { fresh: "fresh keys", contended: "keys that the lost region was writing" };
+
+/**
+ * Each survivor writes fresh keys, and one contended key that the lost region writes too. These are open loops, so that a request that
+ * waits for its timeout does not lengthen a pause.
+ */
+export type LossLoad = Pick<Load, "store" | "endpoints"> & { readonly lost: number } & LossTiming;
+export type LossTiming = {
+  /** Between the writes of one loop. It is shorter than any round trip, so the lost region has a write in flight on each contended key. */
+  readonly intervalMs: number;
+  /** Of one attempt. A survivor's client then retries at the same member. */
+  readonly timeoutMs: number;
+  readonly bucketMs: number;
+  /** The ramp is not measured. The timeline has the periods before and after the loss. */
+  readonly rampMs: number;
+  readonly beforeMs: number;
+  readonly afterMs: number;
+};
+
+export type Outage = {
+  /** The longest time between two consecutive successful responses, the later of which came after the loss. */
+  readonly pauseMs: number;
+  /** The highest latency of a write that ended after the loss, with its retries. It shows a write that waits while others succeed. */
+  readonly slowestMs: number;
+  readonly retries: number;
+  /** The highest latency of the writes that began in each bucket. 0 if none began. */
+  readonly timelineMs: readonly number[];
+};
+export type Survivor = { readonly member: number } & Readonly<Record<KeyClass, Outage>>;
+export type LossRun = {
+  readonly candidate: CandidateId;
+  readonly round: number;
+  readonly fault: Fault;
+  readonly lost: Region;
+  readonly timing: LossTiming;
+  /** etcd's, in the same round. */
+  readonly electionTimeoutMs: number;
+  readonly survivors: readonly Survivor[];
+};
+
+/** @param seconds the value of `--seconds` */
+export function lossTimingOf(seconds: number): LossTiming {
+  const bucketMs = 100;
+  const inBuckets = (factor: number) => bucketMs * Math.ceil((1_000 * factor * seconds) / bucketMs);
+  return { intervalMs: 40, timeoutMs: 1_000, bucketMs, rampMs: 500, beforeMs: inBuckets(0.5), afterMs: inBuckets(2.5) };
+}
+
+export function lossesOf({ losses = [] }: Results, fault: Fault, candidate: CandidateId): LossRun[] {
+  return losses.filter((run) => run.fault === fault && run.candidate === candidate);
+}
+
+/** At either survivor. */
+export function longestPauseMs({ survivors }: LossRun, keys: KeyClass): number {
+  return Math.max(...survivors.map((survivor) => survivor[keys].pauseMs));
+}
+
+/** The round trip to the new nearest quorum, which is the two survivors. */
+export function quorumMs(lost: Region): number {
+  const [one, other] = regionsOf.three.filter((region) => region !== lost);
+  return roundTripMs(one as Region, other as Region);
+}
