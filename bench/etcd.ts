@@ -6,7 +6,7 @@
  *                         machine       writes and each read mode without delays, idle CPU time and memory
  *                         three, five   latency in that many regions
  *                         loss          the pause of writes when one of three regions is partitioned or killed. When it runs alone,
- *                                       the defaults are --warmup-writes 5000 and --warmup-single 500
+ *                                       the defaults are --warmup-writes 5000 and --warmup-single 3000
  *   --only reads        only the reads under a write load, across regions. The defaults are then --pairs 3 and --warmup-writes 5000
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5

@@ -8,7 +8,7 @@ import type { Scope } from "../paired/run.ts";
 import type { Cluster } from "./cluster.ts";
 import { startLineProcess } from "./line-process.ts";
 import type { Length, Load, LoadEvent, Measured } from "./load.ts";
-import type { Fault, LossLoad, LossTiming, Survivor } from "./loss.ts";
+import type { Fault, Loss, LossLoad, LossTiming, Survivor } from "./loss.ts";
 import { startRelay } from "./relay.ts";
 import type { CandidateId, CpuMs } from "./results.ts";
 import type { Workload } from "./workloads.ts";
@@ -26,7 +26,7 @@ export type Candidate = {
   /** The bytes that have passed the relay, once the cluster is idle. */
   peerBytes(): Promise<number>;
   /** Loses a member under load. Resolves when it is back, and leads again if the store has a leader. */
-  lose(member: number, fault: Fault, timing: LossTiming): Promise<Survivor[]>;
+  lose(member: number, fault: Fault, timing: LossTiming): Promise<Loss>;
   /** The CPU time of all members while this sends no request, in percent of a core. null if a process ended. */
   idleCpuPercent(seconds: number): Promise<number | null>;
   /** The resident memory of each server. */
@@ -53,7 +53,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
   const node = [process.execPath, "--import", import.meta.resolve("tsx"), service] as const;
   const generators = {
     go: startGenerator(scope, "the load generator", [goTool, "load"]),
-    loss: startLineProcess<LossLoad, Survivor[], "loss">(scope, "the load generator", [goTool, "loss"]),
+    loss: startLineProcess<LossLoad, Survivor[], "begin" | "loss">(scope, "the load generator", [goTool, "loss"]),
     node: library === null ? null : startGenerator(scope, "the Node service", [...node, library]),
   };
   let isRelayed = false;
@@ -103,30 +103,36 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
     async lose(member, fault, timing) {
       const [inject, repair] = fault === "kill" ? [cluster.kill, cluster.restart] : [relay.partition, relay.heal];
       const { store, endpoints } = cluster;
-      const loss = new EventEmitter();
-      const [survivors] = await Promise.all([
-        generators.loss.call({ store, endpoints, lost: member, ...timing }, (event) => loss.emit(event)),
-        once(loss, "loss").then(() => inject(member)),
+      const events = new EventEmitter();
+      const lost = once(events, "loss");
+      // The last reading comes before the fault, after which a killed process has no CPU time to read.
+      const busy = once(events, "begin").then(() => cpuPercentUntil(cluster, lost));
+      const [survivors, cpuPercent] = await Promise.all([
+        generators.loss.call({ store, endpoints, lost: member, ...timing }, (event) => events.emit(event)),
+        busy,
+        busy.then(() => inject(member)),
       ]);
       scope.signal.throwIfAborted();
       await repair(member);
       await cluster.untilReady(member);
       await untilIdle(cluster, idleTimeoutMs);
-      return survivors;
+      return { survivors, cpuPercent };
     },
-    async idleCpuPercent(seconds) {
-      const { store } = cluster.pids();
-      const before = cpuSecondsOf(store, []);
-      await sleep(1_000 * seconds);
-      const after = cpuSecondsOf(store, []);
-      return before === null || after === null ? null : (100 * (after - before)) / seconds;
-    },
+    idleCpuPercent: (seconds) => cpuPercentUntil(cluster, sleep(1_000 * seconds)),
     serverMiB: () => cluster.serverPids().map(rssMiBOf),
   };
 }
 
 function cpuBy(ms: (group: keyof CpuMs) => number): CpuMs {
   return { store: ms("store"), temporal: ms("temporal"), generator: ms("generator"), relay: ms("relay") };
+}
+
+async function cpuPercentUntil(cluster: Cluster, end: Promise<unknown>): Promise<number | null> {
+  const { store } = cluster.pids();
+  const [before, beganMs] = [cpuSecondsOf(store, []), performance.now()];
+  await end;
+  const after = cpuSecondsOf(store, []);
+  return before === null || after === null ? null : (100 * 1_000 * (after - before)) / (performance.now() - beganMs);
 }
 
 /** After a pause a cluster reconnects, and does the pruning that fell due. That must not count for the next run. */

@@ -34,7 +34,15 @@ export function lossSections(results: Results): (string | null)[] {
         }),
       ),
     );
-  const texts = { fresh: methodOf(first), contended: "Each survivor writes one key that the lost region writes too, at the same rate." };
+  const { intervalMs, contendedIntervalMs } = first.timing;
+  const loads = candidates.map((candidate, index) => {
+    const percents = faults.flatMap((fault) => lossesOf(results, fault, candidate)).flatMap(({ cpuPercent }) => cpuPercent ?? []);
+    return `${names[index]} ${spread(percents, 0)}`;
+  });
+  const texts = {
+    fresh: `${methodOf(first)} The CPU time of all members before the loss, in % of a core: ${loads.join(", ")}.`,
+    contended: `The lost region writes one key every ${intervalMs} ms, and each survivor writes it every ${contendedIntervalMs} ms.`,
+  };
   return keyClasses.map((keys) => section(`The loss of a region: ${keyTitles[keys]}`, texts[keys], head, rowsOf(keys), 3));
 }
 

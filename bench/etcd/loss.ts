@@ -12,13 +12,15 @@ export type KeyClass = (typeof keyClasses)[number];
 export const keyTitles: Record<KeyClass, string> = { fresh: "fresh keys", contended: "keys that the lost region was writing" };
 
 /**
- * Each survivor writes fresh keys, and one contended key that the lost region writes too. These are open loops, so that a request that
+ * Each survivor writes fresh keys, and the one contended key that the lost region writes. These are open loops, so that a request that
  * waits for its timeout does not lengthen a pause.
  */
 export type LossLoad = Pick<Load, "store" | "endpoints"> & { readonly lost: number } & LossTiming;
 export type LossTiming = {
-  /** Between the writes of one loop. It is shorter than any round trip, so the lost region has a write in flight on each contended key. */
+  /** Of a survivor's fresh keys, and of the lost region. It is below any round trip, so that region always has a write in flight. */
   readonly intervalMs: number;
+  /** Of a survivor's writes to the contended key. Their pause is long, so a lower rate resolves it and saves CPU time. */
+  readonly contendedIntervalMs: number;
   /** Of one attempt. A survivor's client then retries at the same member. */
   readonly timeoutMs: number;
   readonly bucketMs: number;
@@ -38,7 +40,12 @@ export type Outage = {
   readonly timelineMs: readonly number[];
 };
 export type Survivor = { readonly member: number } & Readonly<Record<KeyClass, Outage>>;
-export type LossRun = {
+export type Loss = {
+  readonly survivors: readonly Survivor[];
+  /** The CPU time of all members before the loss, in percent of a core. null if a process ended. */
+  readonly cpuPercent: number | null;
+};
+export type LossRun = Loss & {
   readonly candidate: CandidateId;
   readonly round: number;
   readonly fault: Fault;
@@ -46,14 +53,21 @@ export type LossRun = {
   readonly timing: LossTiming;
   /** etcd's, in the same round. */
   readonly electionTimeoutMs: number;
-  readonly survivors: readonly Survivor[];
 };
 
 /** @param seconds the value of `--seconds` */
 export function lossTimingOf(seconds: number): LossTiming {
   const bucketMs = 100;
   const inBuckets = (factor: number) => bucketMs * Math.ceil((1_000 * factor * seconds) / bucketMs);
-  return { intervalMs: 40, timeoutMs: 1_000, bucketMs, rampMs: 500, beforeMs: inBuckets(0.5), afterMs: inBuckets(2.5) };
+  return {
+    intervalMs: 50,
+    contendedIntervalMs: 100,
+    timeoutMs: 1_000,
+    bucketMs,
+    rampMs: inBuckets(0.5),
+    beforeMs: inBuckets(0.5),
+    afterMs: inBuckets(2.5),
+  };
 }
 
 export function lossesOf({ losses = [] }: Results, fault: Fault, candidate: CandidateId): LossRun[] {

@@ -9,7 +9,7 @@ import { faults, keyClasses, keyTitles, longestPauseMs, lossTimingOf } from "./l
 import { electionTimeoutMs, leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
 import { nameOf, type Results, type Run, type Usage } from "./results.ts";
 import type { Settings } from "./settings.ts";
-import { acrossRegions, countedBatches, onMachine, type Part, underWrites, type Workload } from "./workloads.ts";
+import { acrossRegions, beforeLoss, countedBatches, onMachine, type Part, underWrites, type Workload } from "./workloads.ts";
 
 export type Sitting = {
   readonly settings: Settings;
@@ -32,7 +32,7 @@ const countedBatchesPerSecond = 6;
 /** /proc counts CPU time in ticks of 10 ms, of which an idle cluster uses few. */
 const idleTimeFactor = 5;
 /** The writes that warm up a restarted member, for each second of `--seconds`. */
-const rewarmWritesPerSecond = 1_000;
+const rewarmWritesPerSecond = 250;
 
 /** etcd's leader is the first member, to which a single client and the Node service connect. */
 export async function measureMachine(sitting: Sitting): Promise<void> {
@@ -119,7 +119,7 @@ export async function measureLoss(sitting: Sitting, isWarm: boolean): Promise<vo
   const rewarm = { count: Math.ceil(rewarmWritesPerSecond * settings.seconds) };
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
-      if (!isWarm) await warmUp(sitting, "loss", candidate, [onMachine.writes64, acrossRegions.single]);
+      if (!isWarm) await warmUp(sitting, "loss", candidate, [onMachine.writes64, beforeLoss]);
       await candidate.useRelay();
     });
   }
@@ -129,11 +129,11 @@ export async function measureLoss(sitting: Sitting, isWarm: boolean): Promise<vo
     for (const candidate of inTurn(candidates, round)) {
       await candidate.takeTurn(member, async () => {
         // The previous turn ended with a restart.
-        sitting.record(await run(sitting, { part: "loss", candidate, round: "warm-up", leader: null }, acrossRegions.conflicts, rewarm));
+        sitting.record(await run(sitting, { part: "loss", candidate, round: "warm-up", leader: null }, beforeLoss, rewarm));
         await candidate.delay(regions);
         for (const fault of faults) {
-          const survivors = await candidate.lose(member, fault, timing);
-          const loss = { candidate: candidate.id, round, fault, lost, timing, electionTimeoutMs: electionTimeoutMs.three, survivors };
+          const measured = await candidate.lose(member, fault, timing);
+          const loss = { candidate: candidate.id, round, fault, lost, timing, electionTimeoutMs: electionTimeoutMs.three, ...measured };
           results.losses = [...(results.losses ?? []), loss];
           sitting.save();
           const pauses = keyClasses.map((keys) => `${formatNumber(longestPauseMs(loss, keys))} ms for ${keyTitles[keys]}`).join(", ");

@@ -43,8 +43,8 @@ export function settingsOf(options: Options): Settings {
   const only = onlyOf(options);
   const defaults = only === null ? { parts, pairs: "5", writes: "100000" } : { parts: regionParts, pairs: "3", writes: "5000" };
   const chosen = partsOf(options.parts ?? defaults.parts.join(","));
-  // The load during a loss is light, so timeouts set its figures and the JIT compiler hardly does.
-  const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "500" } : { writes: defaults.writes, single: "20000" };
+  // The load during a loss is light, so it does not need fully optimized code.
+  const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "3000" } : { writes: defaults.writes, single: "20000" };
   return {
     parts: chosen,
     only,

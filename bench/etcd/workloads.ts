@@ -83,6 +83,15 @@ export const acrossRegions = {
   },
 } as const satisfies Record<string, Workload>;
 
+/** The warm-up for the loss of a region. Few clients, so that each write has its own instance, as it has under that light load. */
+export const beforeLoss: Workload = {
+  ...acrossRegions.conflicts,
+  id: "region-conflict-2",
+  title: "writes, 2 clients a region, 25 % conflicts",
+  clients: (n) => 2 * n,
+  warmUp: (counts) => counts.single,
+};
+
 /** 100 reads a second in each region. The interval is longer than a linearizable read of Epoxy, so its slow reads do not lower the rate. */
 export const readsBesideWrites = { readersEach: 25, intervalMs: 250, writersEach: 4 } as const;
 const { readersEach, ...pacing } = readsBesideWrites;

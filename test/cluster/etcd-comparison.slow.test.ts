@@ -29,14 +29,14 @@ test("the load generator and the relay pass their Go tests", { skip }, () => {
   assert.equal(status, 0, `${stdout}${stderr}`);
 });
 
-test("the comparison measures each ratio of the summary, draws the chart, and leaves nothing behind", { skip }, async (t) => {
+test("the comparison measures each ratio of the summary, draws the charts, and leaves nothing behind", { skip }, async (t) => {
   if (!distIsCurrent()) build();
   // In the cache, because the temporary folder may be in memory, which the comparison refuses.
   mkdirSync(cacheFolder(), { recursive: true });
   const folder = mkdtempSync(join(cacheFolder(), "tmp-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const [out, port] = [join(folder, "results.json"), await freeBase()];
-  const tiny = ["--parts=machine,three", "--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
+  const tiny = ["--parts=machine,three,loss", "--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
   const { code, output } = await runNode(["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`], { TMPDIR: folder });
   assert.equal(code, 0, output);
 
@@ -50,14 +50,20 @@ test("the comparison measures each ratio of the summary, draws the chart, and le
     const runs = results.runs.filter((run) => run.candidate === candidate);
     assert.ok(runs.every(({ requests }) => requests > 0));
     const workloads = new Set(runs.filter(({ round }) => round === 0).map(({ workload }) => workload));
-    assert.equal(workloads.size, candidate === "etcd" ? 14 : 15);
+    assert.equal(workloads.size, candidate === "etcd" ? 18 : 21);
     assert.equal(runs.find(({ round, workload }) => round === "warm-up" && workload === "write-64")?.requests, 100);
     // A quorum needs each key and its value at one other member at least.
     assert.ok((runs.find(({ workload }) => workload === "batch-bytes")?.peerBytes ?? 0) >= batchKeys * (16 + 64));
   }
   assert.deepEqual(new Set(results.runs.map(({ leader }) => leader)), new Set([null, "CA", "VA", "EU"]));
   assert.ok((results.roundTrips.find(({ from, to }) => from === "CA" && to === "EU")?.measuredMs ?? 0) >= 141.2);
-  assert.ok(existsSync(join(folder, "results.svg")));
+  for (const chart of ["results.svg", "results-loss.svg"]) assert.ok(existsSync(join(folder, chart)), chart);
+  assert.equal(results.losses?.length, 4);
+  assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
+  assert.deepEqual(
+    results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),
+    [3, 3],
+  );
 
   assert.deepEqual(
     readdirSync(folder).filter((name) => name.startsWith("epoxy-")),

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"path"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -70,6 +73,32 @@ func TestBoundedReadsReportTheirLocalShareBesideWriters(t *testing.T) {
 		server.Close()
 		if len(written) < 3 {
 			t.Errorf("two writers and the setup wrote %d keys", len(written))
+		}
+	}
+}
+
+func TestReadsChooseAmongKeysThatArePreloadedOnceAndFailWithoutAValue(t *testing.T) {
+	var mutex sync.Mutex
+	loaded, read, isMissing := "", map[string]bool{}, true
+	server := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		mutex.Lock()
+		defer mutex.Unlock()
+		body, _ := io.ReadAll(request.Body)
+		loaded += string(body)
+		if key := path.Base(request.URL.Path); request.URL.RawQuery == "read=optimistic" {
+			if read[key] = true; isMissing || !strings.Contains(loaded, key) {
+				isMissing = false
+				http.NotFound(response, request)
+			}
+		}
+	}))
+	defer server.Close()
+	g := new(generator)
+	for _, failed := range []int{1, 0} {
+		result, err := g.run(load{Store: "epoxy", Endpoints: []string{server.URL}, Clients: 2, Operation: "read", ReadMode: "optimistic", ReadKeys: 250, Count: 300})
+		check(t, err)
+		if keys := strings.Count(loaded, `"key"`); result.Failed != failed || keys != 250 || len(read) < 100 {
+			t.Errorf("got %+v after writing %d keys and reading %d", result, keys, len(read))
 		}
 	}
 }

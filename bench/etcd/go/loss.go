@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,15 +19,16 @@ const (
 
 // lossLoad, survivor and outage are LossLoad, Survivor and Outage of ../loss.ts, which explains their fields.
 type lossLoad struct {
-	Store      string
-	Endpoints  []string
-	Lost       int
-	IntervalMs int
-	TimeoutMs  int
-	BucketMs   int
-	RampMs     int
-	BeforeMs   int
-	AfterMs    int
+	Store               string
+	Endpoints           []string
+	Lost                int
+	IntervalMs          int
+	ContendedIntervalMs int
+	TimeoutMs           int
+	BucketMs            int
+	RampMs              int
+	BeforeMs            int
+	AfterMs             int
 }
 
 type survivor struct {
@@ -50,46 +52,41 @@ type write struct {
 
 // An openLoop begins a write at each interval, whether or not the earlier ones have had a response.
 type openLoop struct {
-	client client
-	key    func() string
-	// isLost is true in the lost region, whose writes are neither retried nor measured.
-	isLost bool
-	mutex  sync.Mutex
-	writes []write
-	fatal  error
+	client     client
+	key        func() string
+	member     int
+	intervalMs int
+	mutex      sync.Mutex
+	writes     []write
+	fatal      error
 }
 
-// runLoss emits the event "loss" at the moment when its caller must inject the fault.
+// runLoss emits the event "begin" after the ramp, and "loss" at the moment when its caller must inject the fault.
 func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 	g.runs++
-	// Three loops for each survivor: its fresh keys, its contended key, and the lost region's writes to that key.
+	contended := func() string { return contendedKey }
+	// Two loops for each survivor, and then the one of the lost region.
 	var loops []*openLoop
-	var survivors []survivor
 	for member := range l.Endpoints {
-		if member == l.Lost {
-			continue
+		if member != l.Lost {
+			// No closed loop has this client number. Those run in another process, which numbers its runs separately.
+			fresh := keySequence(g.runs, 0xffff-member)
+			loops = append(loops,
+				&openLoop{member: member, key: fresh, intervalMs: l.IntervalMs},
+				&openLoop{member: member, key: contended, intervalMs: l.ContendedIntervalMs})
 		}
-		key := fmt.Sprintf("contended-key-%02d", len(survivors))
-		contended := func() string { return key }
-		// A client number that no closed loop has, since these run in another process and count their runs apart.
-		fresh := keySequence(g.runs, 0xffff-member)
-		for _, loop := range []*openLoop{{key: fresh}, {key: contended}, {key: contended, isLost: true}} {
-			endpoint := l.Endpoints[member]
-			if loop.isLost {
-				endpoint = l.Endpoints[l.Lost]
-			}
-			var err error
-			if loop.client, err = connect(l.Store, endpoint); err != nil {
-				return nil, err
-			}
-			defer loop.client.close()
-			// This opens the connection, and waits until a member that was lost before has caught up on the key.
-			if _, err := writeUntilSuccess(loop.client, loop.key(), requestTimeout); err != nil {
-				return nil, err
-			}
-			loops = append(loops, loop)
+	}
+	loops = append(loops, &openLoop{member: l.Lost, key: contended, intervalMs: l.IntervalMs})
+	for _, loop := range loops {
+		var err error
+		if loop.client, err = connect(l.Store, l.Endpoints[loop.member]); err != nil {
+			return nil, err
 		}
-		survivors = append(survivors, survivor{Member: member})
+		defer loop.client.close()
+		// This opens the connection, and waits until a member that was lost before has caught up on the contended key.
+		if _, err := writeUntilSuccess(loop.client, loop.key(), requestTimeout); err != nil {
+			return nil, err
+		}
 	}
 
 	loss := time.Now().Add(milliseconds(l.RampMs + l.BeforeMs))
@@ -101,15 +98,17 @@ func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 			loop.run(l, loss)
 		})
 	}
+	time.Sleep(milliseconds(l.RampMs))
+	emit("event", "begin")
 	time.Sleep(time.Until(loss))
 	emit("event", "loss")
 	finished.Wait()
-	for i := range survivors {
-		fresh, contended := loops[3*i], loops[3*i+1]
-		if err := errors.Join(fresh.fatal, contended.fatal); err != nil {
+	var survivors []survivor
+	for pair := range slices.Chunk(loops[:len(loops)-1], 2) {
+		if err := errors.Join(pair[0].fatal, pair[1].fatal); err != nil {
 			return nil, err
 		}
-		survivors[i].Fresh, survivors[i].Contended = outageOf(fresh.writes, l), outageOf(contended.writes, l)
+		survivors = append(survivors, survivor{pair[0].member, outageOf(pair[0].writes, l), outageOf(pair[1].writes, l)})
 	}
 	return survivors, nil
 }
@@ -118,9 +117,11 @@ func (g *generator) runLoss(l lossLoad) ([]survivor, error) {
 func (o *openLoop) run(l lossLoad, loss time.Time) {
 	var inFlight atomic.Int64
 	var mayEnd atomic.Bool
-	mayEnd.Store(o.isLost)
+	// The writes of the lost region are neither retried nor measured.
+	isLost := o.member == l.Lost
+	mayEnd.Store(isLost)
 	var finished sync.WaitGroup
-	ticker := time.NewTicker(milliseconds(l.IntervalMs))
+	ticker := time.NewTicker(milliseconds(o.intervalMs))
 	defer ticker.Stop()
 	for ; time.Since(loss) < milliseconds(l.AfterMs) || !mayEnd.Load(); <-ticker.C {
 		if inFlight.Load() >= writesInFlightMax {
@@ -130,7 +131,7 @@ func (o *openLoop) run(l lossLoad, loss time.Time) {
 		key, began := o.key(), time.Since(loss)
 		finished.Go(func() {
 			defer inFlight.Add(-1)
-			if o.isLost {
+			if isLost {
 				writeOnce(o.client, key, milliseconds(l.TimeoutMs))
 				return
 			}

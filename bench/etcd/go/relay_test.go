@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 )
@@ -73,5 +74,33 @@ func TestForwardsAndCountsAllBytesBeforeItCloses(t *testing.T) {
 	check(t, err)
 	if !bytes.Equal(received, sent) || r.bytes.Load() != int64(2*len(sent)) {
 		t.Errorf("sent %d bytes, received %d, counted %d", len(sent), len(received), r.bytes.Load())
+	}
+}
+
+func TestAPartitionHoldsBytesBackWithoutAResetUntilItHeals(t *testing.T) {
+	// The sender or the receiver is cut off, before or after the connection has named its sender.
+	for _, member := range []int{0, 1} {
+		for _, isNew := range []bool{false, true} {
+			r, connection := dialThroughRelay(t, nil)
+			const text = "\r\nfrom: 1\r\n"
+			if !isNew {
+				roundTrip(t, connection, text)
+			}
+			_, err := r.handle(relayRequest{Partition: &member})
+			check(t, err)
+			_, err = connection.Write([]byte(text))
+			check(t, err)
+			connection.CloseWrite()
+			connection.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
+			if length, err := connection.Read(make([]byte, 1)); !os.IsTimeout(err) {
+				t.Errorf("member %d, new %v: read %d bytes, %v", member, isNew, length, err)
+			}
+			connection.SetReadDeadline(time.Time{})
+			_, err = r.handle(relayRequest{Heal: true})
+			check(t, err)
+			if received, err := io.ReadAll(connection); err != nil || string(received) != text {
+				t.Errorf("member %d, new %v: received %q, %v", member, isNew, received, err)
+			}
+		}
 	}
 }

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { chartOf } from "../../../bench/etcd/chart.ts";
-import { readResults, writeChart, writeResults } from "../../../bench/etcd/files.ts";
+import { readResults, writeCharts, writeResults } from "../../../bench/etcd/files.ts";
 import { findEtcd } from "../../../bench/etcd/programs.ts";
 import { reportOf } from "../../../bench/etcd/report.ts";
 import { settingsOf } from "../../../bench/etcd/settings.ts";
 import { packageRoot } from "../../../cli/package-root.ts";
-import { regionRunOf, resultsOf } from "./sample.ts";
+import { lossOf, regionRunOf, resultsOf } from "./sample.ts";
 
 function newFolder(t: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-test-"));
@@ -20,13 +20,18 @@ function newFolder(t: TestContext): string {
 
 test("by default all parts run five times after the full warm-up, and parts always run in one order", () => {
   const { parts, pairs, warmUp } = settingsOf({});
-  assert.deepEqual([parts, pairs, warmUp], [["machine", "three", "five"], 5, { writes: 100_000, single: 20_000 }]);
+  assert.deepEqual([parts, pairs, warmUp], [["machine", "three", "loss", "five"], 5, { writes: 100_000, single: 20_000 }]);
   assert.deepEqual(settingsOf({ parts: "five,machine" }).parts, ["machine", "five"]);
 });
 
 test("--only reads runs the regions after a short warm-up", () => {
   const { parts, pairs, warmUp } = settingsOf({ only: "reads" });
   assert.deepEqual([parts, pairs, warmUp], [["three", "five"], 3, { writes: 5_000, single: 0 }]);
+});
+
+test("the loss of a region has a short warm-up only when it runs alone", () => {
+  assert.deepEqual(settingsOf({ parts: "loss" }).warmUp, { writes: 5_000, single: 3_000 });
+  assert.deepEqual(settingsOf({ parts: "loss,three" }).warmUp, settingsOf({}).warmUp);
 });
 
 test("the stored results still print", () => {
@@ -39,7 +44,8 @@ test("the stored results still print", () => {
 
 test("a wrong option is refused by name", () => {
   for (const [options, message] of [
-    [{ parts: "machine,four" }, /--parts has no part "four": choose from machine, three, five/],
+    [{ parts: "machine,four" }, /--parts has no part "four": choose from machine, three, loss, five/],
+    [{ only: "reads", parts: "loss" }, /leave loss out of --parts/],
     [{ parts: "" }, /--parts has no part ""/],
     [{ only: "writes" }, /--only takes reads/],
     [{ only: "reads", parts: "machine" }, /leave machine out of --parts/],
@@ -52,12 +58,14 @@ test("a wrong option is refused by name", () => {
     assert.throws(() => settingsOf(options), { name: "UsageError", message });
 });
 
-test("the chart is redrawn from the JSON file, and other files are refused", (t) => {
+test("the charts are redrawn from the JSON file, and other files are refused", (t) => {
   const file = join(newFolder(t), "new", "results.json");
   const results = resultsOf([regionRunOf(null, "region-write-1", 0, [60, 60, 80])]);
   assert.throws(() => readResults(file), /cannot read results from .*ENOENT/);
   writeResults(file, results);
-  assert.equal(readFileSync(writeChart(file, readResults(file)) ?? "", "utf8"), chartOf(results));
+  assert.equal(readFileSync(writeCharts(file, readResults(file))[0] ?? "", "utf8"), chartOf(results));
+  writeResults(file, resultsOf([], { losses: [lossOf("epoxy", 0, 100, 2_000)] }));
+  assert.deepEqual(writeCharts(file, readResults(file)), [file.replace(".json", "-loss.svg")]);
   writeFileSync(file, "{}");
   assert.throws(() => readResults(file), /it was not written by this benchmark/);
 });

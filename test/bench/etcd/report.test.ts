@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { chartOf } from "../../../bench/etcd/chart.ts";
+import { lossChartOf } from "../../../bench/etcd/loss-chart.ts";
 import { leadersOfRound, limitMs, regionsOf } from "../../../bench/etcd/network.ts";
 import { reportOf } from "../../../bench/etcd/report.ts";
 import type { Results } from "../../../bench/etcd/results.ts";
-import { regionRunOf, resultsOf, runOf } from "./sample.ts";
+import { lossOf, regionRunOf, resultsOf, runOf } from "./sample.ts";
 
 function assertHasRows(results: Results, ...rows: string[]): void {
   const report = reportOf(results);
@@ -71,6 +72,42 @@ describe("the report", () => {
     assertHasRows(resultsOf(runs, { baseline }), "each key | etcd | not measured | not measured |\n", "| not measured | 340 | 170 |");
   });
 
+  test("compares optimistic and bounded reads with etcd's serializable reads, and with the baseline", () => {
+    const runs = ["optimistic", "bounded"].flatMap((mode) => [
+      runOf("baseline", `read-${mode}-64`, 0, { requests: 2_000 }),
+      runOf("epoxy", `read-${mode}-64`, 0, { requests: 6_000 }),
+    ]);
+    assertHasRows(
+      resultsOf([...runs, runOf("etcd", "read-local-64", 0, { requests: 4_000 }), runOf("epoxy", "read-local-1", 0)], {
+        baseline: "1234567",
+      }),
+      "| Epoxy at 1234567 / etcd | Epoxy / etcd | Epoxy / Epoxy at 1234567 |\n",
+      "| optimistic reads of 10,000 keys, 64 clients: requests a second | 2,000 | 1,000 | 3,000 | 0.50 | 1.50 | 3.00 |",
+      "| bounded reads of 10,000 keys, 64 clients: requests a second | etcd's serializable reads | 0.50 | 1.50 |",
+      "| local reads of 10,000 keys, one client: p50 in ms | not measured | not measured | 1.00 |",
+    );
+  });
+
+  test("has the idle CPU time and a server's memory", () => {
+    assertHasRows(
+      resultsOf([], { usage: [{ candidate: "epoxy", idleCpuPercent: 2.5, serverMiB: [90, 100, 120] }] }),
+      "| Epoxy | 2.5 | 100 (90 to 120) |",
+    );
+  });
+
+  test("has the pauses at each survivor of a loss, beside the round trip to its new quorum", () => {
+    assertHasRows(
+      resultsOf([], { losses: [lossOf("etcd", 0, 2_000, 2_000), lossOf("epoxy", 0, 282, 3_000)] }),
+      "| kill | Virginia | California | 141 | 1,000 | 141 | 1,010 | 151 |",
+      "| kill | Virginia | Ireland | 141 | 2,000 | 3,000 | 2,010 | 3,010 |",
+      "by a kill: longest pause, fresh keys | the round trip to the new quorum | 2.00 |",
+      "by a kill: longest pause, keys that the lost region was writing | etcd | 1.50 |",
+      "by a partition: longest pause, fresh keys | etcd | not measured |",
+      "its election timeout is 1,400 ms",
+      "etcd 30, Epoxy 30.",
+    );
+  });
+
   test("has each region, and the mean multiple of the limit, for each place of etcd's leader", () => {
     const runs = [
       regionRunOf(null, "region-conflict-16", 0, [59.9, 59.9, 4 * 70.5]),
@@ -120,6 +157,22 @@ describe("the chart", () => {
     const bars = [...panel.matchAll(/<rect class="(\w+)".* height="([\d.]+)"/g)].map(([, kind, height]) => `${kind} ${height}`);
     assert.deepEqual(bars, ["epoxy 45", "etcd 45", "epoxy 45", "etcd 90", "epoxy 60", "etcd 150"]);
     assert.equal(panel.match(/class="limit"/g)?.length, 3);
+  });
+
+  test("of a loss has the median round of the slower survivor, and describes the pauses", () => {
+    const chart = lossChartOf(resultsOf([], { losses: [400, 1_000, 1_600].map((ms, round) => lossOf("epoxy", round, ms, 2_000)) })) ?? "";
+    const curves = [...chart.matchAll(/<polyline class="(\w+)" points="[\d.]+,([\d.]+)"/g)].map(
+      ([, keys, y]) => [keys, Number(y)] as const,
+    );
+    assert.deepEqual(
+      curves.map(([keys]) => keys),
+      ["fresh", "contended"],
+    );
+    // The axis ends at 2 s, and is 150 high.
+    assert.equal((curves[0]?.[1] ?? 0) - (curves[1]?.[1] ?? 0), 75);
+    assert.match(chart, /<desc>Epoxy: a region is killed. Longest pause: 1.00 s for fresh keys, 2.00 s for keys that/);
+    assert.doesNotMatch(chart, /NaN|undefined/);
+    assert.equal(lossChartOf(resultsOf([])), null);
   });
 
   test("is not drawn without regions", () => {

@@ -1,4 +1,5 @@
 /** Results with round figures, for the tests of the report and the chart. */
+import { type LossRun, lossTimingOf } from "../../../bench/etcd/loss.ts";
 import type { Results, Run } from "../../../bench/etcd/results.ts";
 
 export function resultsOf(runs: Run[], changes: Partial<Results> = {}): Results {
@@ -28,4 +29,14 @@ export function runOf(candidate: Run["candidate"], workload: string, round: Run[
 export function regionRunOf(leader: Run["leader"], workload: string, round: number, p50sMs: readonly number[]): Run {
   const endpoints = p50sMs.map((p50Ms) => ({ requests: 10, p50Ms, p99Ms: 2 * p50Ms }));
   return runOf(leader === null ? "epoxy" : "etcd", workload, round, { part: "three", leader, endpoints });
+}
+
+/** A kill of Virginia. Ireland has these pauses, and California half of them. Each pause is in the second of three buckets. */
+export function lossOf(candidate: Run["candidate"], round: number, freshMs: number, contendedMs: number): LossRun {
+  const outageOf = (pauseMs: number) => ({ pauseMs, slowestMs: pauseMs + 10, retries: 0, timelineMs: [0, pauseMs, 0] });
+  const survivors = [
+    { member: 0, fresh: outageOf(freshMs / 2), contended: outageOf(contendedMs / 2) },
+    { member: 2, fresh: outageOf(freshMs), contended: outageOf(contendedMs) },
+  ];
+  return { candidate, round, fault: "kill", lost: "VA", timing: lossTimingOf(0.08), electionTimeoutMs: 1_400, cpuPercent: 30, survivors };
 }
