@@ -1,18 +1,8 @@
 /** Draws the write latency over time as an SVG while a region is lost: Epoxy beside etcd, for each fault. */
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
-import {
-  type Fault,
-  faults,
-  type KeyClass,
-  keyClasses,
-  keyTitles,
-  type LossRun,
-  type LossTiming,
-  longestPauseMs,
-  lossesOf,
-} from "./loss.ts";
-import type { Results } from "./results.ts";
+import { type Fault, faults, type KeyClass, keyClasses, keyTitles, type LossTiming, longestPauseMs } from "./loss.ts";
+import { type LossRun, lossesOf, type Results } from "./results.ts";
 import { rectangle, round, style, text } from "./svg.ts";
 
 type Panel = { readonly title: string; readonly runs: readonly LossRun[]; readonly column: number; readonly row: number };

@@ -1,8 +1,8 @@
 /** The tables of the loss of a region, one for each class of keys. */
 import { formatNumber } from "../paired/report.ts";
-import { faults, type KeyClass, keyClasses, keyTitles, type LossRun, lossesOf, quorumMs } from "./loss.ts";
+import { faults, type KeyClass, keyClasses, keyTitles, quorumMs } from "./loss.ts";
 import { regionNames, regionsOf } from "./network.ts";
-import type { Results } from "./results.ts";
+import { type LossRun, lossesOf, type Results } from "./results.ts";
 import { buildsOf, namesOf, section, spread } from "./tables.ts";
 
 export function lossSections(results: Results): (string | null)[] {

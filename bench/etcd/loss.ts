@@ -2,7 +2,6 @@
 import { type Region, roundTripMs } from "../../cli/dev/wan.ts";
 import type { Load } from "./load.ts";
 import { regionsOf } from "./network.ts";
-import type { CandidateId, Results } from "./results.ts";
 
 /** In the order of a turn. The kill is last, because a restarted member is cold. */
 export const faults = ["partition", "kill"] as const;
@@ -45,15 +44,6 @@ export type Loss = {
   /** The CPU time of all members before the loss, in percent of a core. null if a process ended. */
   readonly cpuPercent: number | null;
 };
-export type LossRun = Loss & {
-  readonly candidate: CandidateId;
-  readonly round: number;
-  readonly fault: Fault;
-  readonly lost: Region;
-  readonly timing: LossTiming;
-  /** etcd's, in the same round. */
-  readonly electionTimeoutMs: number;
-};
 
 /** @param seconds the value of `--seconds` */
 export function lossTimingOf(seconds: number): LossTiming {
@@ -70,12 +60,8 @@ export function lossTimingOf(seconds: number): LossTiming {
   };
 }
 
-export function lossesOf({ losses = [] }: Results, fault: Fault, candidate: CandidateId): LossRun[] {
-  return losses.filter((run) => run.fault === fault && run.candidate === candidate);
-}
-
 /** At either survivor. */
-export function longestPauseMs({ survivors }: LossRun, keys: KeyClass): number {
+export function longestPauseMs({ survivors }: Loss, keys: KeyClass): number {
   return Math.max(...survivors.map((survivor) => survivor[keys].pauseMs));
 }
 

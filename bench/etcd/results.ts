@@ -1,7 +1,7 @@
 /** The raw figures of a comparison, from which the tables and the chart are computed. */
 import type { Region } from "../../cli/dev/wan.ts";
 import type { Measured } from "./load.ts";
-import type { LossRun } from "./loss.ts";
+import type { Fault, Loss, LossTiming } from "./loss.ts";
 import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
 
 export type CandidateId = "etcd" | "epoxy" | "baseline";
@@ -20,6 +20,15 @@ export type Run = Measured & {
   readonly cpuMs: CpuMs | null;
   /** What the members sent to each other. Only runs that count it have it. */
   readonly peerBytes?: number;
+};
+export type LossRun = Loss & {
+  readonly candidate: CandidateId;
+  readonly round: number;
+  readonly fault: Fault;
+  readonly lost: Region;
+  readonly timing: LossTiming;
+  /** etcd's, in the same round. */
+  readonly electionTimeoutMs: number;
 };
 /** `idleCpuPercent` is of one core, and null if a process ended meanwhile. `serverMiB` has each server after each turn. */
 export type Usage = { readonly candidate: CandidateId; readonly idleCpuPercent: number | null; readonly serverMiB: number[] };
@@ -59,4 +68,8 @@ export function runsOf({ runs }: Results, part: Part, workload: Workload, candid
   return runs.filter(
     (run) => run.part === part && run.workload === workload.id && run.candidate === candidate && typeof run.round === "number",
   );
+}
+
+export function lossesOf({ losses = [] }: Results, fault: Fault, candidate: CandidateId): LossRun[] {
+  return losses.filter((run) => run.fault === fault && run.candidate === candidate);
 }

@@ -12,9 +12,9 @@ import {
   singleCpu,
   singleP50,
 } from "./figures.ts";
-import { type Fault, faults, type KeyClass, keyClasses, keyTitles, longestPauseMs, lossesOf, quorumMs } from "./loss.ts";
+import { type Fault, faults, type KeyClass, keyClasses, keyTitles, longestPauseMs, quorumMs } from "./loss.ts";
 import { type RegionPart, regionParts } from "./network.ts";
-import { type CandidateId, type Results, runsOf } from "./results.ts";
+import { type CandidateId, lossesOf, type Results, runsOf } from "./results.ts";
 import { acrossRegions, onMachine, underWrites, type Workload } from "./workloads.ts";
 
 export type SummaryRow = {

@@ -1,6 +1,6 @@
 /** Results with round figures, for the tests of the report and the chart. */
-import { type LossRun, lossTimingOf } from "../../../bench/etcd/loss.ts";
-import type { Results, Run } from "../../../bench/etcd/results.ts";
+import { lossTimingOf } from "../../../bench/etcd/loss.ts";
+import type { LossRun, Results, Run } from "../../../bench/etcd/results.ts";
 
 export function resultsOf(runs: Run[], changes: Partial<Results> = {}): Results {
   return {
