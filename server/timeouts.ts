@@ -9,7 +9,7 @@ const SHARED_MS = 250;
 
 type Timeout = { readonly dueMs: number; run: (() => void) | null; cancelOwn: (() => void) | null };
 
-/** @returns an `after` with the behaviour of the given one */
+/** @returns an `after` that is built on the given one. After a process pause, its young timeouts expire after other overdue timers */
 export function shareTimeouts({ after, monotonicMs }: Pick<Clock, "after" | "monotonicMs">): Clock["after"] {
   /** The timeouts since the shared timer was set. Cancelled ones have no `run`. */
   let young: Timeout[] = [];
@@ -18,7 +18,7 @@ export function shareTimeouts({ after, monotonicMs }: Pick<Clock, "after" | "mon
 
   function setOwnTimers(): void {
     const nowMs = monotonicMs();
-    // After a process pause many are overdue, and they must still expire in order.
+    // After a process pause many of these are overdue, and they expire in the order of their deadlines.
     const left = young.filter(({ run }) => run !== null).sort((a, b) => a.dueMs - b.dueMs);
     young = [];
     pending = 0;

@@ -56,7 +56,7 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
   let cancelDeadline: (() => void) | null = null;
   let cancelSoftDeadline: (() => void) | null = null;
   let requestsInFlight = 0;
-  const shouldRetry = input.shouldRetry ?? isRetryable;
+  const { shouldRetry = isRetryable, softDeadlineMs = null } = input;
 
   let isPastSoftDeadline = false;
   let finish: (value: T | null) => void = () => {};
@@ -113,6 +113,8 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
       const backoffMsMax = reply?.kind === "notVoting" || reply?.kind === "frozen" ? ctx.limits.notYetMsMax : ctx.limits.retryBackoffMsMax;
       if (reply !== null) {
         replies.set(to, reply);
+        // The first reply may be later than the soft deadline, which has no timer until then.
+        if (replies.size === 1 && softDeadlineMs !== null) isPastSoftDeadline ||= ctx.clock.monotonicMs() >= beganMs + softDeadlineMs;
         evaluate();
       }
       const isRetried = reply === null || shouldRetry(reply);
@@ -123,7 +125,6 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
     }
   };
 
-  const { softDeadlineMs = null } = input;
   const passSoftDeadline = () => {
     isPastSoftDeadline = true;
     evaluate();

@@ -12,6 +12,8 @@ import { storeTimeout, unthrottled } from "./read.ts";
 type Bounded = { readonly maxAgeMs: number };
 /** One result for each read, and the config chain as of the same moment or a later one. */
 type Local<Result> = readonly [results: readonly Result[], chains: readonly (Records["chain"] | null)[]];
+/** `loaded` has null for a read whose bound the barrier does not meet. Unless `isValid`, nothing may be served. */
+type Checked<Result> = { readonly loaded: readonly (Result | null)[]; readonly isValid: boolean };
 
 export type BoundedReader = {
   readIfFresh(key: Key, maxAgeMs: number, timeoutMs: number, throttle?: Throttle): Promise<KeyState | null>;
@@ -25,44 +27,47 @@ export function createBoundedReader(ctx: Context, barriers: PeriodicBarrier): Bo
   async function ifFresh<Read extends Bounded, Result>(
     reads: readonly Read[],
     load: (fresh: readonly Read[]) => Promise<Local<Result>>,
-  ): Promise<(Result | null)[]> {
+  ): Promise<Checked<Result>> {
     const newest = barriers.newestFor(new Set(reads.map(({ maxAgeMs }) => maxAgeMs)));
-    if (newest === null) return reads.map(() => null);
+    const nothing = () => ({ loaded: reads.map(() => null), isValid: false });
+    if (newest === null) return nothing();
     const { barrier, ageMs } = newest;
     const isFresh = ({ maxAgeMs }: Bounded) => ageMs < maxAgeMs;
     const fresh = reads.filter(isFresh);
-    if (fresh.length === 0 || wasSuspendedSince(ctx, barrier)) return reads.map(() => null);
+    if (fresh.length === 0 || wasSuspendedSince(ctx, barrier)) return nothing();
     const [results, [chain]] = await load(fresh);
     // Checked again after the read, since the store may have gone back to older data meanwhile.
     const isValid = !wasSuspendedSince(ctx, barrier) && chain?.links.at(-1)?.epoch === barrier.epoch;
     let next = 0;
-    return reads.map((read) => (isValid && isFresh(read) ? (results[next++] as Result) : null));
+    return { loaded: reads.map((read) => (isFresh(read) ? (results[next++] as Result) : null)), isValid };
   }
 
-  const readInTurn = byTurn(clock, (reads: readonly (Bounded & { readonly key: Key })[]) =>
-    ifFresh(reads, (fresh) => Promise.all([readStates(ctx, fresh), store.read("chain", [""])])),
-  );
+  const readInTurn = byTurn(clock, async (reads: readonly (Bounded & { readonly key: Key })[]) => {
+    const { loaded, isValid } = await ifFresh(reads, (fresh) => Promise.all([readStates(ctx, fresh), store.read("chain", [""])]));
+    // The throttle counts each `value` that was loaded, even if it is not served.
+    return loaded.map((state) => ({ value: state?.value ?? null, result: isValid ? state : null }));
+  });
+
+  async function readPage(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<{ readonly result: ListPage | null }> {
+    const load = async (): Promise<Local<ListPage>> => [[await readFilledPage(ctx, input)], await store.read("chain", [""])];
+    const { loaded, isValid } = await ifFresh([{ maxAgeMs }], load);
+    return { result: isValid ? (loaded[0] ?? null) : null };
+  }
 
   /** @throws EpoxyError notReady after `timeoutMs` */
-  async function inTime<Result>(timeoutMs: number, reading: Promise<readonly (Result | null)[]>): Promise<Result | null> {
-    const results = await within(clock, timeoutMs, reading);
-    if (results === null) throw storeTimeout();
-    const [result = null] = results;
-    meter.count("epoxy_bounded_reads_total", { read: result === null ? "linearizable" : "local" });
-    return result;
+  async function inTime<Result>(timeoutMs: number, reading: Promise<{ readonly result: Result | null }>): Promise<Result | null> {
+    const read = await within(clock, timeoutMs, reading);
+    if (read === null) throw storeTimeout();
+    meter.count("epoxy_bounded_reads_total", { read: read.result === null ? "linearizable" : "local" });
+    return read.result;
   }
 
   return {
-    readIfFresh: (key, maxAgeMs, timeoutMs, throttle = unthrottled) =>
-      inTime(
-        timeoutMs,
-        throttle(() => readInTurn({ key, maxAgeMs })).then((state) => [state]),
-      ),
-    listIfFresh: (input, maxAgeMs) =>
-      inTime(
-        input.timeoutMs,
-        ifFresh([{ maxAgeMs }], async () => [[await readFilledPage(ctx, input)], await store.read("chain", [""])]),
-      ),
+    readIfFresh(key, maxAgeMs, timeoutMs, throttle = unthrottled) {
+      const reading = throttle(() => readInTurn({ key, maxAgeMs }));
+      return inTime(timeoutMs, reading);
+    },
+    listIfFresh: (input, maxAgeMs) => inTime(input.timeoutMs, readPage(input, maxAgeMs)),
   };
 }
 

@@ -5,8 +5,8 @@
 import type { Key } from "../../protocol/types.ts";
 import type { Clock } from "../ports.ts";
 
-/** Leaves room in one command of store/read-together.ts for the records that are read with the keys. */
-const KEYS_MAX = 96;
+/** With its replica record or chain, a full batch fills one command of store/read-together.ts, so no batch is split between two. */
+const KEYS_MAX = 99;
 
 type Waiter<Read, Result> = { readonly read: Read; resolve(result: Result): void; reject(error: unknown): void };
 

@@ -33,7 +33,7 @@ export function createReadBudget(responseBytesMax: number): ReadBudget {
     try {
       if (bytesLeft < 0) throw refuse();
       const state = await load();
-      bytesLeft -= state?.value?.length ?? 0;
+      bytesLeft -= state.value?.length ?? 0;
       return state;
     } finally {
       // The next in line takes over this slot.

@@ -43,6 +43,18 @@ for (const [name, startDatabase] of [
     await cluster.propose(1, set("k", "old"));
     await untilLocal("old");
 
+    // PROPOSAL 61d: in batches of several modes, which span several commands, each read gets its own key.
+    const keys = Array.from({ length: 250 }, (_, i) => `batched/${i}` as Key);
+    await replica.propose({ commands: keys.map((key) => set(key, key)), idempotencyKey: null, timeoutMs: hangTimeoutMs });
+    const readEachWay = (key: Key) => [
+      ...(["local", "optimistic", "linearizable"] as const).map((mode) => replica.read(key, mode, hangTimeoutMs)),
+      replica.readIfFresh(key, fixedLimits.maxAgeMsMax, hangTimeoutMs),
+    ];
+    assert.deepEqual(
+      (await Promise.all(keys.flatMap(readEachWay))).map(textOf),
+      keys.flatMap((key) => [key, key, key, key]),
+    );
+
     cluster.isolate(3);
     await cluster.propose(1, set("k", "new"));
     assert.deepEqual(await read(), ["old", "old"]);

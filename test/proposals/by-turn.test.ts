@@ -5,8 +5,10 @@ import type { Replica } from "../../proposals/api.ts";
 import type { Clock, Store } from "../../proposals/ports.ts";
 import { recordName } from "../../proposals/store/keys.ts";
 import type { Key } from "../../protocol/types.ts";
+import { createReadBudget } from "../../server/http/read-budget.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set, textOf, until } from "../support/virtual-cluster.ts";
+import { virtualServer } from "../support/virtual-servers.ts";
 
 const { sleep } = virtualClock;
 const TIMEOUT_MS = 10_000;
@@ -22,11 +24,12 @@ const modes = {
 /** Datacenter 3, whose turns take `turnMs` and whose store replies to a read of keys after `replyMs`. Each key has its name as its value. */
 async function startReader(t: TestContext, keys: readonly string[]) {
   const cluster = await formed(t);
-  const probe = { turnMs: 0, replyMs: 0, reads: [] as (readonly string[])[], uptimeReadings: 0, readIndexes: 0 };
+  const probe = { turnMs: 0, replyMs: 0, reads: [] as (readonly string[])[], uptimeReadings: 0, readIndexes: 0, isResyncing: false };
   const store = (real: Store): Store => ({
     ...real,
     async read(kind, ids) {
       const records = await real.read(kind, ids);
+      if (kind === "chain" && probe.isResyncing) return [null];
       if (kind !== "value" || !keys.includes(ids[0])) return records;
       probe.reads.push(ids);
       await sleep(probe.replyMs);
@@ -78,7 +81,7 @@ for (const [mode, read] of Object.entries(modes)) {
       const { replica, probe } = await startReader(t, keys);
       assert.deepEqual(await inOneTurn(keys, (key) => read(replica, key)), keys);
       assert.deepEqual(probe.reads.flat().sort(), [...keys].sort());
-      assert.equal(Math.max(...probe.reads.map(({ length }) => length)), 96);
+      assert.equal(Math.max(...probe.reads.map(({ length }) => length)), 99);
     });
 
     test("see the latest write if a read begins while the store is read for an earlier one", async (t) => {
@@ -127,6 +130,35 @@ test("each read of a batch is held to its own bound, from when it began", async 
   assert.equal(await modes.bounded(replica, "a"), null);
   assert.equal(textOf(await patient), "a");
   assert.deepEqual(probe.reads, [["a"]]);
+});
+
+test("values that a bounded read loads and then discards count against the read budget", async (t) => {
+  const { cluster, replica, probe } = await startReader(t, ["a"]);
+  await cluster.propose(3, set("a", "x".repeat(2 ** 20)));
+  const { throttle, spendBytes } = createReadBudget(2 ** 20);
+  probe.isResyncing = true;
+  const results = await Promise.all(Array.from({ length: 5 }, () => replica.readIfFresh("a" as Key, MAX_AGE_MS, TIMEOUT_MS, throttle)));
+  probe.isResyncing = false;
+  assert.deepEqual([new Set(results), spendBytes(0)], [new Set([null]), false]);
+});
+
+test("plain and multiplexed requests of one turn share a batch", async (t) => {
+  const { cluster, replica, probe } = await startReader(t, ["a", "b", "c", "d"]);
+  const { app } = await virtualServer(t, { replica, store: cluster.process(3).store });
+  probe.turnMs = 1_000;
+  const requests = [
+    { method: "GET", path: "/v1/kv/b?read=optimistic" },
+    { method: "POST", path: "/v1/reads", body: { keys: ["c", "d", "a"], read: "local" } },
+  ];
+  const responses = await Promise.all([
+    app.inject({ url: "/v1/kv/a?read=local" }),
+    app.inject({ method: "POST", url: "/v1/joined", payload: { requests } }),
+  ]);
+  assert.deepEqual([responses[0].body, responses[1].body.match(/"status":200/g)?.length], ["a", 2]);
+  assert.deepEqual(
+    probe.reads.map((keys) => [...keys].sort()),
+    [["a", "b", "c", "d"]],
+  );
 });
 
 test("the writes of one turn share an instance (PROPOSAL 66)", async (t) => {

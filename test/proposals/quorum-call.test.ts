@@ -109,7 +109,7 @@ test("a quorum call that ends with its first reply sets no timer", async () => {
 test("the soft deadline counts from the start of the call", async () => {
   const conclude = (_replies: unknown, isPastSoftDeadline: boolean) => (isPastSoftDeadline ? "late" : null);
   assert.equal((await timedCall({ 2: 60, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms, 100);
-  assert.equal((await timedCall({ 2: 160, 3: Infinity }, { softDeadlineMs: 100, conclude })).ms, 160);
+  assert.deepEqual(await timedCall({ 2: 160, 3: Infinity }, { softDeadlineMs: 100, conclude }), { result: "late", ms: 160, timers: 0 });
 });
 
 for (const [name, replyMs, to] of [

@@ -133,7 +133,7 @@ export async function createMemoryCluster({
 
   function peersOf(datacenter: SimDatacenter, replica: () => Replica): Peers {
     let addresses: ReadonlyMap<ReplicaId, string> = new Map();
-    const send = async (
+    const exchange = async (
       url: string,
       to: ReplicaId | 0,
       request: PeerRequest,
@@ -156,6 +156,12 @@ export async function createMemoryCluster({
       const { header, replies } = decodeReply(LATEST_VERSION, encodeReply(LATEST_VERSION, replyEnvelope));
       if (transit === "refused") return { header, reply: { kind: "refused" as const, code: "badRequest", message: "not known here" } };
       return { header, reply: replies[0] as (typeof replies)[number] };
+    };
+    // Quorum calls rely on a request ending at its timeout, however long its transit takes.
+    const send: typeof exchange = async (url, to, request, options) => {
+      const response = await within(clock, exchange(url, to, request, options), options.timeoutMs, undefined);
+      if (response === null) throw new PeerUnreachable(`${url} did not reply`);
+      return response;
     };
     return {
       request: (to, request, options) => {
