@@ -222,20 +222,19 @@ test("L5: a lease outlives a restart of every process and the replacement of eve
       cluster.boot(datacenter);
     }
     await stage.pass(GONE_MS);
-    for (const { number } of [...cluster.datacenters]) {
-      cluster.desired.wanted.delete(number);
-      cluster.desired.wanted.set(cluster.addDatacenter().number, { voter: true });
-    }
-    const replaced = async (datacenter: SimDatacenter) => {
-      const driver = cluster.drive(datacenter);
+    const reconfigureAt = async (datacenter: number) => {
+      const driver = cluster.drive(stage.datacenter(datacenter));
       for (let waited = 0; waited < 60_000 && !driver.settled; waited += 100) await stage.pass(100);
       driver.stopped = true;
-      return driver.settled;
+      assert.ok(driver.settled);
     };
-    const ids = () => stage.mirrors().flatMap(({ replica }) => (replica !== null && replica.epoch > 0 ? replica.self : []));
-    while (ids().length < 6) await Promise.race([replaced(cluster.datacenters[0] as SimDatacenter), stage.pass(1_000)]);
+    // A driver and a holder each need a voter, so the new datacenters vote before the old ones leave.
+    for (let i = 0; i < 3; i++) cluster.desired.wanted.set(cluster.addDatacenter().number, { voter: true });
+    await reconfigureAt(1);
     renewals.push(renewing(stage, 4, [lease]));
-    assert.ok(await replaced(cluster.datacenters[3] as SimDatacenter));
+    for (const number of [1, 2, 3]) cluster.desired.wanted.delete(number);
+    await reconfigureAt(4);
+    assert.deepEqual(stage.ledger.chain.at(-1)?.voters, [4, 5, 6]);
     await stage.pass(GONE_MS);
     assert.deepEqual(
       renewals.map(({ lost }) => lost),
