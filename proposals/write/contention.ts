@@ -18,13 +18,13 @@ export function createContention({ clock, limits, executed }: Pick<Context, "clo
   const contended = new Map<Footprint, number>();
   return {
     mark(payload) {
-      const untilMs = clock.monotonicMs() + limits.contendedMs;
+      const nowMs = clock.monotonicMs();
       for (const footprint of footprints(payload).keys()) {
         contended.delete(footprint);
-        contended.set(footprint, untilMs);
+        contended.set(footprint, nowMs + limits.contendedMs);
       }
-      for (const oldest of contended.keys()) {
-        if (contended.size <= limits.contendedKeysMax) return;
+      for (const [oldest, untilMs] of contended) {
+        if (untilMs > nowMs && contended.size <= limits.contendedKeysMax) return;
         contended.delete(oldest);
       }
     },
