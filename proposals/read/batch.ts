@@ -13,9 +13,10 @@ import type { Index } from "./read-index.ts";
 export type ReadIndexBatcher = {
   /**
    * The read index of the key, from a query that is sent after this call. A busy process first waits briefly for more reads.
+   * @param isExact the index must be of this key alone, so only reads of the same key share the query
    * @throws what `queryReadIndex` throws
    */
-  indexOf(key: Key, deadlineMs: number): Promise<Index>;
+  indexOf(key: Key, deadlineMs: number, isExact: boolean): Promise<Index>;
   /** These two count the reads in flight, which the adaptive batching delay depends on. */
   requestStarted(nowMs: number): void;
   requestFinished(): void;
@@ -27,7 +28,13 @@ type Dependencies = Pick<Ports, "clock" | "limits"> & {
   readonly isExecuted: (id: InstanceId) => boolean;
 };
 
-type Queued = { readonly key: Key; readonly deadlineMs: number; readonly resolve: (index: Promise<Index>) => void };
+type Queued = {
+  readonly key: Key;
+  readonly deadlineMs: number;
+  readonly isExact: boolean;
+  readonly resolve: (index: Promise<Index>) => void;
+};
+type Batch = Map<Key, Queued[]>;
 
 export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   const { clock, limits, stop } = parts;
@@ -46,9 +53,9 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   }
 
   return {
-    indexOf: (key, deadlineMs) =>
+    indexOf: (key, deadlineMs, isExact) =>
       new Promise((resolve) => {
-        queue.push({ key, deadlineMs, resolve });
+        queue.push({ key, deadlineMs, isExact, resolve });
         if (isSending) endDelayIfComplete(load, queue.length, limits);
         // The reads of this turn of the event loop join the first batch.
         else if (queue.length === 1) clock.afterTurn(() => void sendBatches());
@@ -58,32 +65,33 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   };
 }
 
-/** Batches of at most `keysMax` keys, each key with its reads. */
-function inBatches(reads: readonly Queued[], keysMax: number): Map<Key, Queued[]>[] {
-  const batches: Map<Key, Queued[]>[] = [];
+/** Batches of at most `keysMax` keys, each key with its reads. The exact reads of a key form a batch of their own. */
+function inBatches(reads: readonly Queued[], keysMax: number): Batch[] {
+  const batches = new Set<Batch>();
+  const exact = new Map<Key, Batch>();
+  let shared: Batch = new Map();
   for (const read of reads) {
-    const last = batches.at(-1);
-    const batch = last !== undefined && (last.has(read.key) || last.size < keysMax) ? last : new Map<Key, Queued[]>();
-    if (batch !== last) batches.push(batch);
+    if (read.isExact && !exact.has(read.key)) exact.set(read.key, new Map());
+    if (!read.isExact && shared.size === keysMax && !shared.has(read.key)) shared = new Map();
+    const batch = read.isExact ? (exact.get(read.key) as Batch) : shared;
+    batches.add(batch);
     const ofKey = batch.get(read.key);
     if (ofKey === undefined) batch.set(read.key, [read]);
     else ofKey.push(read);
   }
-  return batches;
+  return [...batches];
 }
 
 /**
  * Sends one query for all keys of the batch. If everything in the result is executed already, no read has to wait, whichever key it was
  * for. Otherwise each key is queried again alone, so that its reads do not wait for writes to other keys.
  */
-function sendBatch({ queryReadIndex, isExecuted }: Dependencies, batch: ReadonlyMap<Key, readonly Queued[]>): void {
+function sendBatch({ queryReadIndex, isExecuted }: Dependencies, batch: Batch): void {
   let deadlineMs = Number.NEGATIVE_INFINITY;
   for (const reads of batch.values()) for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
   const shared = queryReadIndex([...batch.keys()], deadlineMs);
   for (const [key, reads] of batch) {
-    const index = shared.then((all) =>
-      batch.size === 1 || (!all.hasAdders && all.ids.every(isExecuted)) ? all : queryReadIndex([key], deadlineMs),
-    );
+    const index = shared.then((all) => (batch.size === 1 || all.ids.every(isExecuted) ? all : queryReadIndex([key], deadlineMs)));
     for (const { resolve } of reads) resolve(index);
   }
 }

@@ -117,7 +117,7 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
   let hasAdders = false;
   for (let rounds = 0; rounds < ctx.limits.readRounds; rounds++) {
     const before = ctx.executed.frontier();
-    const first = await parts.batcher.indexOf(key, deadlineMs);
+    const first = await parts.batcher.indexOf(key, deadlineMs, hasAdders);
     hasAdders ||= first.hasAdders;
     await waitExecuted(ctx, first.ids, deadlineMs);
     const executed = hasAdders ? await executedPrefix(ctx) : [];
@@ -131,7 +131,8 @@ async function readInTime(ctx: Context, parts: Dependencies, key: Key, deadlineM
       if (!hasAdders) return state;
       continue;
     }
-    const second = await parts.batcher.indexOf(key, deadlineMs);
+    // Writes to the other keys of a shared query would make the state seem incomplete.
+    const second = await parts.batcher.indexOf(key, deadlineMs, true);
     const seen = new Set(first.ids);
     const complete = second.ids.every((id) => seen.has(id) || covers(executed, id)) && frontierWithin(second.globalFloor, executed);
     if (complete && second.epoch === first.epoch) return state;

@@ -64,6 +64,24 @@ describe("readers of a busy process", () => {
   });
 });
 
+test("counters that are read in one turn take two round trips, as one counter does", async (t) => {
+  const cluster = await formed(t);
+  const rounds = new Map([
+    ["a", 0],
+    ["b", 0],
+  ]);
+  // An unreachable member keeps the adds in the conflict index.
+  cluster.intercept(({ from, to, request }) => {
+    if (from === 3 || to === 3) return "lost";
+    for (const [key, count] of rounds)
+      if (request.kind === "readIndex" && request.footprints.includes(keyFootprint(key))) rounds.set(key, count + 1);
+    return "deliver";
+  });
+  for (const key of rounds.keys()) await cluster.propose(1, { kind: "add", key, delta: 5n });
+  assert.deepEqual(await Promise.all([cluster.read(1, "a"), cluster.read(1, "b")]), ["5", "5"]);
+  assert.deepEqual([...rounds.values()], [2, 2]);
+});
+
 /** Many readers at datacenter 2 whose requests get no response, so that the next reader expects a batch. Resolves once all have sent. */
 async function gather(cluster: MemoryCluster): Promise<{ readonly answered: Promise<unknown> }> {
   const held = Array.from({ length: 200 }, () => cluster.read(2, "held", 20_000));

@@ -40,6 +40,10 @@ test("progress resumes after the backoff of a recovery that the faults interrupt
   assert.equal((await runSeed({ seed: 1, operations: 60 })).violation, null);
 });
 
+test("counters that are read together over slow links are served within a second", async () => {
+  assert.equal((await runSeed({ seed: 981_992_910, operations: 60 })).violation, null);
+});
+
 test("progress is not checked while a machine is still suspended", async () => {
   assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
 });
