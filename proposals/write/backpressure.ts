@@ -19,10 +19,14 @@ export type Backpressure = {
 export function createBackpressure(ctx: Context): Backpressure {
   /** When an instance of this process first depended on each id, by the monotonic clock. */
   const namedMs = new Map<InstanceId, number>();
-  /** Executed ids are dropped whenever the map has doubled, which costs a constant time for each. */
+  /** Executed ids are dropped from the front. Those behind a stuck one go when the map has doubled, which costs a constant time for each. */
   let pruneSize = 0;
   return {
     submitted({ explicit }) {
+      for (const id of namedMs.keys()) {
+        if (!ctx.executed.has(id)) break;
+        namedMs.delete(id);
+      }
       for (const id of explicit) if (!namedMs.has(id) && !ctx.executed.has(id)) namedMs.set(id, ctx.clock.monotonicMs());
       if (namedMs.size < pruneSize) return;
       for (const id of namedMs.keys()) if (ctx.executed.has(id)) namedMs.delete(id);
