@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/bytes.ts";
+import { consulValueOf, describeHeader } from "../input/consul-entries.ts";
 import { inJson } from "../input/json-lines.ts";
 import { type Io, io, type Output } from "./io.ts";
 
@@ -71,6 +72,12 @@ export function showShort(value: WireBytes | null, isTerminal = io().stdout.isTT
   const text = show(value);
   const truncated = isTerminal && text.length > charsOnTerminal ? `${text.slice(0, charsOnTerminal)}… (${text.length} characters)` : text;
   return truncated.replace(/\p{Cc}/gu, escaped);
+}
+
+/** A stored value in one line, with the Consul gateway's header in words. By default a pipe gets all bytes, since a program reads it. */
+export function showStored(stored: WireBytes | null, isDecoded = io().stdout.isTTY): string {
+  const consul = isDecoded ? consulValueOf(stored) : null;
+  return consul === null ? showShort(stored) : `${showShort(toWire(consul.value))} (${describeHeader(consul)})`;
 }
 
 /** Bytes within a sentence. Text is quoted, to set it apart from the surrounding words and from base64. */

@@ -2,6 +2,8 @@
  * Decodes the parsed JSON of an import file into entries, and collects what cannot be imported. It also runs in browsers. Its memory is
  * bounded, however many values a file has.
  */
+
+import { createCopyFilter } from "./consul-entries.ts";
 import {
   type ConsulEntry,
   checkSize,
@@ -53,6 +55,7 @@ export class EntryDecoder {
   readonly #base64 = { samples: 0, isPossible: true, isLikely: false, isInArray: false, isBeyondLines: false, isWrapped: false };
   readonly #namespaces = { byKey: new Map<string, string | null>(), first: undefined as string | null | undefined, areSeveral: false };
   readonly #pages = new EtcdPages();
+  readonly #copies = createCopyFilter();
   #hasRevisions = false;
   /** etcd entries without a lease and outside of a response, and whether any entry there has a value. */
   readonly #bare = { keys: 0, hasValue: false };
@@ -102,7 +105,7 @@ export class EntryDecoder {
       [markers, `${markers} keys of semaphores left out: their holders write them.`],
       [slots, `${slots} keys are slots or queue entries of locks, but have no lease: they block their locks until they are deleted.`],
       [locks, `${locks} keys of Consul's locks and semaphores left out: their holders write them. To keep such a key, set its flags to 0.`],
-      [flags, `The flags of ${flags} keys are not kept: Epoxy has no flags.`],
+      [flags, `The flags of ${flags} keys are not kept. To keep them, run \`consul kv import\` through \`epoxy consul-gateway\`.`],
       [namespaced, `The namespaces and partitions of ${namespaced} keys are not kept: Epoxy has one key space.`],
       [folders, `${folders} folder entries become keys with an empty value: Epoxy has no folders.`],
       [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
@@ -114,7 +117,7 @@ export class EntryDecoder {
       [withoutValues + omitted, `${withoutValues + omitted} keys have no value in the export, and get an empty one.`],
       [mayBeBase64 && isLikely, `Every value looks like base64, but is taken as text. To decide, give ${choices}.`],
     ];
-    return warnings.flatMap(([applies, text]) => (applies ? [text] : []));
+    return [...warnings.flatMap(([applies, text]) => (applies ? [text] : [])), ...this.#copies.warnings()];
   }
 
   #element(json: unknown): Entry[] {
@@ -138,7 +141,9 @@ export class EntryDecoder {
     throw new InputError(`it is in the format "${format}", but ${reason} the format "${this.#format}". A file must have one format`);
   }
 
-  #checked(entry: Entry): Entry {
+  #checked(given: Entry): Entry {
+    const entry = this.#copies.copyOf(given);
+    if (entry === null) return { ...given, isLeased: true };
     if (entry.isLeased) this.#counts.leased++;
     // Keys that are left out need not fit.
     if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);

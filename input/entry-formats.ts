@@ -7,7 +7,7 @@ export type EntryFormat = (typeof entryFormats)[number];
 
 /** As in the API, a string stands for its UTF-8 bytes. */
 export type EntryBytes = string | { readonly base64: string };
-/** `isLeased`: the key belongs to a lease, a session or a semaphore, which cannot be imported, so the key must not be written. */
+/** `isLeased`: the key belongs to a lease, a session, a semaphore or the Consul gateway, so it must not be written. */
 export type Entry = { readonly key: EntryBytes; readonly value: EntryBytes; readonly isLeased: boolean };
 export type EntryLimits = { readonly keyBytesMax: number; readonly valueBytesMax: number };
 export type Fields = Readonly<Record<string, unknown>>;

@@ -1,3 +1,4 @@
+import { createCopyFilter } from "../../input/consul-entries.ts";
 import { exportLines } from "../../input/json-lines.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
@@ -8,9 +9,11 @@ import { pagesOf } from "./list.ts";
 
 export const exportKeys = withClient<{ readonly base64?: boolean }>(async ({ client, options }, [text]) => {
   const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
+  const copies = createCopyFilter();
   let keys = 0;
   try {
-    for await (const { entries } of pagesOf(client, { prefix: text === undefined ? undefined : keyOf(text, options) })) {
+    for await (const page of pagesOf(client, { prefix: text === undefined ? undefined : keyOf(text, options) })) {
+      const entries = page.entries.flatMap((entry) => copies.copyOf(entry) ?? []);
       write(exportLines(entries));
       await drained();
       keys += entries.length;
@@ -23,5 +26,6 @@ export const exportKeys = withClient<{ readonly base64?: boolean }>(async ({ cli
     progress?.done();
   }
   note(`${keys} keys`);
+  for (const warning of copies.warnings()) note(warning);
   return exit.done;
 });

@@ -1,6 +1,7 @@
-import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { ReadMode } from "../../epoxy-client/src/types.ts";
+import { consulValueOf, describeHeader } from "../../input/consul-entries.ts";
 import { keyOf, maxAgeOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
@@ -9,7 +10,11 @@ import { absence, json, note, show, write } from "../output.ts";
 /** On a terminal, prints text with control characters escaped, or base64, followed by a newline. Files and pipes get the exact bytes. */
 function print(value: WireBytes): void {
   if (!io().stdout.isTTY) io().stdout.write(fromWire(value));
-  else write(show(value).replace(/\n?$/, "\n"));
+  else {
+    const consul = consulValueOf(value);
+    write(show(consul === null ? value : toWire(consul.value)).replace(/\n?$/, "\n"));
+    if (consul !== null) note(describeHeader(consul));
+  }
 }
 
 export const get = withClient<{ readonly read?: ReadMode; readonly maxAge?: string; readonly base64?: boolean }>(

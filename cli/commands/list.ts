@@ -5,7 +5,7 @@ import type { KeyResponse, Served } from "../../epoxy-client/src/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit } from "../exit.ts";
-import { drained, inBase64, json, line, note, showShort, table, write } from "../output.ts";
+import { drained, inBase64, json, line, note, showShort, showStored, table, write } from "../output.ts";
 
 const pageEntries = 1_000;
 
@@ -101,7 +101,7 @@ async function printLines(pages: AsyncIterable<Page>, { keysOnly, base64 }: Opti
     if (names.length === 0) continue;
     if (keysOnly === true) line(names.map(shown).join("\n"));
     else {
-      const rows = found.map(({ key, version = "", value }) => [shown(key), version, value === undefined ? "" : showShort(value)]);
+      const rows = found.map(({ key, version = "", value }) => [shown(key), version, value === undefined ? "" : showStored(value)]);
       line(table(["key", "version", "value"], rows));
     }
     isPlain &&= base64 === true || names.every((name) => showShort(name) === name);

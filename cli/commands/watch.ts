@@ -3,7 +3,7 @@ import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts"
 import { keyOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { drained, inBase64, json, line, note, showShort } from "../output.ts";
+import { drained, inBase64, json, line, note, showShort, showStored } from "../output.ts";
 import { checkHandler, HandlerFailed, runHandler } from "./watch-handler.ts";
 
 type Options = {
@@ -71,10 +71,10 @@ async function print(events: AsyncIterable<WatchEvent | ProgressEvent>, options:
         [
           event.event,
           options.base64 === true ? inBase64(key) : showShort(key),
-          ...(event.event === "put" ? [showShort(value)] : []),
+          ...(event.event === "put" ? [showStored(value)] : []),
           `version ${version}`,
           `instance ${instance}`,
-          ...(previous === undefined ? [] : [`before: ${previous.value === null ? "absent" : showShort(previous.value)}`]),
+          ...(previous === undefined ? [] : [`before: ${previous.value === null ? "absent" : showStored(previous.value)}`]),
         ].join("\t"),
       );
     }

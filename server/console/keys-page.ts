@@ -1,5 +1,7 @@
 /** One page of the console's key browser: a folder, or the matches of a search. It has the sizes of values, and no values. */
 
+import { type ConsulHeader, headerOf } from "../../input/consul-entries.ts";
+import { decodeConsulValue } from "../../input/consul-value.ts";
 import { FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, LeaseId } from "../../protocol/types.ts";
@@ -8,7 +10,14 @@ import { type JsonBytes, keyToJson } from "../http/json.ts";
 
 export type KeyRow =
   | { readonly kind: "folder"; readonly key: JsonBytes }
-  | { readonly kind: "key"; readonly key: JsonBytes; readonly valueBytes: number; readonly version: number; readonly lease?: LeaseId };
+  | {
+      readonly kind: "key";
+      readonly key: JsonBytes;
+      readonly valueBytes: number;
+      readonly version: number;
+      readonly lease?: LeaseId;
+      readonly consul?: ConsulHeader;
+    };
 export type KeysPage = {
   /** In byte order. A page may have few rows, or none, before the end. */
   readonly rows: readonly KeyRow[];
@@ -99,7 +108,15 @@ async function readRun({ store, limits }: Deps, scan: Scan, keys: readonly Key[]
     for (const [i, state] of states.entries()) {
       if (state?.value == null) continue;
       const { value, version, lease } = state;
-      scan.rows.push({ kind: "key", key: keyToJson(keys[i] as Key), valueBytes: value.byteLength, version, ...(lease && { lease }) });
+      const consul = decodeConsulValue(value);
+      scan.rows.push({
+        kind: "key",
+        key: keyToJson(keys[i] as Key),
+        valueBytes: value.byteLength,
+        version,
+        ...(lease && { lease }),
+        ...(consul && { consul: headerOf(consul) }),
+      });
     }
   } else if (states.some((state) => state?.value != null)) {
     scan.rows.push({ kind: "folder", key: keyToJson(folder as Key) });

@@ -11,6 +11,7 @@ import "./one-cluster/console/changes.ts";
 import "./one-cluster/console/key.ts";
 import "./one-cluster/console/exact-text.ts";
 import "./one-cluster/console/lease-warnings.ts";
+import "./one-cluster/console/consul.ts";
 import "./one-cluster/console/nginx.ts";
 import "./one-cluster/console/leases.ts";
 import "./one-cluster/console/health.ts";

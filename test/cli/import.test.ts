@@ -169,7 +169,10 @@ test("--if-absent does not overwrite existing keys", async () => {
 test("import decodes Consul's export, also gzipped, and reports its flags", async () => {
   const exported = JSON.stringify([{ key: "db/port", flags: 42, value: "NTQzMg==" }], null, "\t");
   const { code, stdout, stderr, sent } = await importing(gzipSync(exported), (seen) => done(seen));
-  assert.deepEqual([code, stdout, stderr], [0, "1 keys written\n", "The flags of 1 keys are not kept: Epoxy has no flags.\n"]);
+  assert.deepEqual(
+    [code, stdout, stderr],
+    [0, "1 keys written\n", "The flags of 1 keys are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n"],
+  );
   assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "db/port", value: "5432" }]);
 });
 

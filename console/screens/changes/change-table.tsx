@@ -3,9 +3,10 @@ import { useMemo } from "preact/hooks";
 import { labelOf } from "../../core/bytes.ts";
 import { formatTime } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
+import { ConsulNote } from "../../ui/consul.tsx";
 import { KeyLink } from "../../ui/layout.tsx";
 import { Badge } from "../../ui/notice.tsx";
-import type { ChangeRow, Row } from "./feed.ts";
+import type { ChangeRow, Row, ValueStart } from "./feed.ts";
 
 type Undeleting = { onUndelete(row: ChangeRow): void };
 
@@ -62,10 +63,10 @@ function ChangeCells({ row, onUndelete }: Undeleting & { readonly row: ChangeRow
         {row.version}
       </td>
       <td data-label="Previous value">
-        <Preview text={row.previous} />
+        <Preview value={row.previous} />
       </td>
       <td data-label="New value">
-        <Preview text={row.value} />
+        <Preview value={row.value} />
         {row.deleted !== null && may("write", row.key) && (
           <button type="button" class="small" aria-label={`Undelete ${labelOf(row.key, 100)}`} onClick={() => onUndelete(row)}>
             Undelete
@@ -76,7 +77,12 @@ function ChangeCells({ row, onUndelete }: Undeleting & { readonly row: ChangeRow
   );
 }
 
-export function Preview({ text }: { readonly text: string | null | undefined }): JSX.Element {
-  if (text) return <span class="bytes">{text}</span>;
-  return <em class="muted">{text === undefined ? "not known" : text === null ? "absent" : "empty"}</em>;
+export function Preview({ value }: { readonly value: ValueStart | null | undefined }): JSX.Element {
+  if (value == null) return <em class="muted">{value === undefined ? "not known" : "absent"}</em>;
+  return (
+    <>
+      {value.text === "" ? <em class="muted">empty</em> : <span class="bytes">{value.text}</span>}
+      <ConsulNote header={value.consul} />
+    </>
+  );
 }

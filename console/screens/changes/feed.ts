@@ -1,5 +1,8 @@
 /** The latest events of a watch, bounded in number and in size. */
+
+import { toWire } from "../../../epoxy-client/src/bytes.ts";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
+import { type ConsulHeader, consulValueOf, headerOf, isConsulRecord } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 
 export const ROWS_MAX = 200;
@@ -7,14 +10,15 @@ export const ROWS_MAX = 200;
 const KEPT_CHARACTERS_MAX = 16 * 1024 * 1024;
 const PREVIEW_CHARACTERS = 120;
 
+export type ValueStart = { readonly text: string; readonly consul: ConsulHeader | null };
 export type ChangeRow = {
   readonly kind: "put" | "delete";
   readonly key: WireBytes;
   readonly version: number;
   /** The beginnings of the values. null: the key is absent. undefined: not known. */
-  readonly value: string | null;
-  readonly previous: string | null | undefined;
-  /** The whole value that a delete removed, if it is known. */
+  readonly value: ValueStart | null;
+  readonly previous: ValueStart | null | undefined;
+  /** The whole value that a delete removed, if it is known and may be written again. */
   readonly deleted: WireBytes | null;
 };
 /** `number` counts the rows from 1. `atMs`: when the tab received the event. */
@@ -51,7 +55,7 @@ export class Feed {
 }
 
 function changeOf({ event: kind, data: { key, version, value, previous } }: Exclude<WatchEvent, { event: "gap" }>): ChangeRow {
-  const deleted = kind === "delete" ? (previous?.value ?? null) : null;
+  const deleted = kind === "delete" && !isConsulRecord(key) ? (previous?.value ?? null) : null;
   return { kind, key, version, value: previewOf(value), previous: previous && previewOf(previous.value), deleted };
 }
 
@@ -60,8 +64,13 @@ function charactersOf(row: Row): number {
   return (typeof row.deleted === "string" ? row.deleted : row.deleted.base64).length;
 }
 
-function previewOf(value: WireBytes | null): string | null {
-  if (value === null) return null;
+function previewOf(stored: WireBytes | null): ValueStart | null {
+  if (stored === null) return null;
+  const consul = consulValueOf(stored);
+  return { text: startOf(consul === null ? stored : toWire(consul.value)), consul: consul && headerOf(consul) };
+}
+
+function startOf(value: WireBytes): string {
   if (typeof value !== "string") {
     const base64 = value.base64.slice(0, PREVIEW_CHARACTERS / 2);
     return lineOf({ base64 }) + (base64 === value.base64 ? "" : "…");

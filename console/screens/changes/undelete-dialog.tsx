@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
 import { labelOf } from "../../core/bytes.ts";
+import { flagsOf, withHeader, withoutHeader } from "../../core/consul.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
@@ -17,7 +18,7 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
   const { isBusy, error, run } = useAction();
   const withIdempotencyKey = useIdempotencyKey();
   const restore = async (): Promise<void> => {
-    const newValue = deleted === null ? null : toShortWire(fromWire(deleted));
+    const newValue = deleted === null ? null : toShortWire(fromWire(withHeader(withoutHeader(deleted), flagsOf(deleted), null)));
     // The version of the tombstone, and not only absence: the key may have been written and deleted again.
     const command = { kind: "checkAndSet", key, expectVersion: version, newValue } as const;
     const { results } = await withIdempotencyKey([key, version], (idempotencyKey) => client.propose([command], { idempotencyKey }));
@@ -40,8 +41,9 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
         Writes the deleted value to <span class="bytes">{labelOf(key)}</span>, if the key is still absent at version {version}.
       </p>
       <pre>
-        <Preview text={previous} />
+        <Preview value={previous} />
       </pre>
+      {previous?.consul?.session != null && <p>Consul's flags are restored, but the lock is not.</p>}
       <LeaseWarning name={key} earlierLease="unknown" />
       <ErrorNotice error={error} />
     </Dialog>

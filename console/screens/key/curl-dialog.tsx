@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
+import { consulValueOf } from "../../../input/consul-entries.ts";
 import { API_URL, storedToken, useSession } from "../../core/session.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { curlCommands } from "./curl.ts";
@@ -14,6 +15,12 @@ export function CurlDialog({ live, state, onClose }: { readonly live: LiveKey; r
     <Dialog title="Copy as curl" closeLabel="Close" onClose={onClose}>
       <Command name="read" title="Read the value" text={read} />
       {may("write", live.key) && <Command name="write" title="Write the file “value”, unless the key has changed" text={write} />}
+      {consulValueOf(state.value) !== null && (
+        <p class="muted">
+          These commands use the stored bytes, whose first line has Consul's flags and lock. To read or write only the value, use the Consul
+          gateway.
+        </p>
+      )}
       {inBody && (
         <p class="muted">
           A proxy could change this key in a URL, so it is sent in the body. The responses are JSON, and a write that found the key changed

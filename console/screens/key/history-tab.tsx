@@ -1,10 +1,14 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { consulValueOf, isConsulRecord } from "../../../input/consul-entries.ts";
+import type { ConsulValue } from "../../../input/consul-value.ts";
 import type { HistoryPage, PastVersion } from "../../../server/console/key-history.ts";
+import { withoutHeader } from "../../core/consul.ts";
 import { formatBytes, formatDateTime, formatHour } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
+import { ConsulNote } from "../../ui/consul.tsx";
 import { Dialog } from "../../ui/dialog.tsx";
 import { Card, Empty } from "../../ui/layout.tsx";
 import { Badge, ErrorNotice } from "../../ui/notice.tsx";
@@ -15,7 +19,7 @@ import { WriteDialog } from "./write-dialog.tsx";
 
 type Row = Omit<PastVersion, "instance" | "previous">;
 type Purpose = "View" | "Restore";
-type Opened = { readonly purpose: Purpose; readonly version: number; readonly value: WireBytes };
+type Opened = { readonly purpose: Purpose; readonly version: number; readonly value: WireBytes; readonly consul: ConsulValue | null };
 
 export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly state: KeyState }): JSX.Element {
   const { get, may, datacenter } = useSession();
@@ -25,15 +29,18 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
   const open = ({ position, version }: Row, purpose: Purpose): void =>
     opening.run(async () => {
       const query = { key: live.key, position: String(position), version: String(version) };
-      setOpened({ purpose, version, ...(await get<{ value: WireBytes }>("/console/key/value", query)) });
+      const { value } = await get<{ value: WireBytes }>("/console/key/value", query);
+      setOpened({ purpose, version, value: withoutHeader(value), consul: consulValueOf(value) });
     });
   const close = (): void => setOpened(null);
+  const isRecord = isConsulRecord(live.key);
   const rows = found === undefined ? [] : rowsOf(found);
   return (
     <Card title="History">
       <ErrorNotice error={opening.error ?? error} />
       {found === undefined && error === null && <Empty>Searching…</Empty>}
-      {rows.length > 0 && <Versions rows={rows} current={state.version} mayRestore={may("write", live.key)} onOpen={open} />}
+      {rows.length > 0 && <Versions rows={rows} current={state.version} mayRestore={may("write", live.key) && !isRecord} onOpen={open} />}
+      {isRecord && <p class="muted">This key is a record of the Consul gateway, so its versions cannot be restored.</p>}
       {found?.cursor === null && <p class="muted">{endOf(rows, datacenter ?? "this datacenter")}</p>}
       {found !== undefined && found.cursor !== null && (
         <div class="actions">
@@ -47,6 +54,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
       )}
       {opened?.purpose === "View" && (
         <Dialog title={`Version ${opened.version}`} closeLabel="Close" isWide onClose={close}>
+          <ConsulNote header={opened.consul} />
           <ValueView value={opened.value} format={formatsOf(opened.value)[0] ?? "hex"} />
         </Dialog>
       )}
@@ -55,6 +63,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
           live={live}
           base={state}
           value={opened.value}
+          flags={opened.consul?.flags ?? 0n}
           valueLabel={`Restored from version ${opened.version}`}
           verb="Restore"
           onClose={close}

@@ -3,11 +3,13 @@ import "./key.css";
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
+import { ConsulFacts } from "../../ui/consul.tsx";
 import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
 import { Badge, ErrorNotice } from "../../ui/notice.tsx";
 import { CurlDialog } from "./curl-dialog.tsx";
@@ -81,7 +83,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
             <ValueCard
               name={name}
               title={draft === null ? "Value" : "Current value"}
-              value={state.value}
+              stored={state.value}
               wantedFormat={textParameter(route, "format")}
             />
           )}
@@ -103,6 +105,7 @@ function Facts({ live, state, hasDraft }: { readonly live: LiveKey; readonly sta
   const { may } = useSession();
   const { value, version, lease } = state;
   const size = useMemo(() => (value === null ? "–" : formatBytes(fromWire(value).length)), [value]);
+  const consul = useMemo(() => consulValueOf(value), [value]);
   const leaseText = <span class="bytes">{lease}</span>;
   return (
     <dl class="facts">
@@ -118,6 +121,7 @@ function Facts({ live, state, hasDraft }: { readonly live: LiveKey; readonly sta
         <dt>Lease</dt>
         <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
       </div>
+      <ConsulFacts header={consul} />
       <div>
         <dt>Status</dt>
         <dd>

@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { binaryOf } from "../../core/bytes.ts";
+import { withoutHeader } from "../../core/consul.ts";
 import { type Session, useSession } from "../../core/session.ts";
 import type { KeyState } from "./use-key.ts";
 import { type EditMode, modeFor, toEditable } from "./value-text.ts";
@@ -21,8 +22,9 @@ function confirmUnload(event: Event): void {
 }
 
 export function draftOf(base: KeyState): Draft {
-  const mode = modeFor(base.value);
-  return { base, mode, text: toEditable(base.value, mode), isEdited: false };
+  const value = withoutHeader(base.value);
+  const mode = modeFor(value);
+  return { base, mode, text: toEditable(value, mode), isEdited: false };
 }
 
 export function useDraft(key: WireBytes): readonly [Draft | null, (draft: Draft | null) => void] {

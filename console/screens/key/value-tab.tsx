@@ -2,7 +2,9 @@ import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import type { ListResponse } from "../../../epoxy-client/src/types.ts";
+import { isConsulRecord } from "../../../input/consul-entries.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
+import { withoutHeader } from "../../core/consul.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";
@@ -11,9 +13,10 @@ import { formatsOf, ValueView } from "./value-view.tsx";
 
 const FORMAT_LABELS = { json: "JSON", text: "Text", hex: "Hex" };
 
-type Props = { readonly name: WireBytes; readonly title: string; readonly value: WireBytes; readonly wantedFormat: string };
+type Props = { readonly name: WireBytes; readonly title: string; readonly stored: WireBytes; readonly wantedFormat: string };
 
-export function ValueCard({ name, title, value, wantedFormat }: Props): JSX.Element {
+export function ValueCard({ name, title, stored, wantedFormat }: Props): JSX.Element {
+  const value = useMemo(() => withoutHeader(stored), [stored]);
   const formats = useMemo(() => formatsOf(value), [value]);
   const format = formats.find((each) => each === wantedFormat) ?? formats[0] ?? "hex";
   const links = formats.map((each) => (
@@ -62,7 +65,7 @@ export function AbsentCard({ name, version, onCreate }: AbsentProps): JSX.Elemen
           <button type="button" class="primary" onClick={onCreate}>
             Create this key
           </button>
-          {version > 0 && <a href={hrefOf("key", { key: name, tab: "history" })}>Restore an earlier value</a>}
+          {version > 0 && !isConsulRecord(name) && <a href={hrefOf("key", { key: name, tab: "history" })}>Restore an earlier value</a>}
         </div>
       )}
     </Card>

@@ -2,9 +2,12 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 import { copyText } from "../../core/clipboard.ts";
+import { withoutHeader } from "../../core/consul.ts";
 import { saveFile } from "../../core/download.ts";
+import { ConsulNote } from "../../ui/consul.tsx";
 import { Empty } from "../../ui/layout.tsx";
 import { formatJson, hexDump, JSON_TOKEN, lineBreakOf } from "./value-text.ts";
 
@@ -103,5 +106,10 @@ function coloured(json: string): ComponentChildren[] {
 /** The beginning of a value in a table. */
 export function Preview({ value, valueBytes }: { readonly value: WireBytes | null; readonly valueBytes: number | null }): JSX.Element {
   if (value === null || valueBytes === 0) return <span class="muted">{value === null ? "No value" : "Empty"}</span>;
-  return <span class="bytes">{lineOf(value, 80)}</span>;
+  return (
+    <>
+      <span class="bytes">{lineOf(withoutHeader(value), 80)}</span>
+      <ConsulNote header={consulValueOf(value)} />
+    </>
+  );
 }

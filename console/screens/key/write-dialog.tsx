@@ -3,8 +3,11 @@ import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
 import { labelOf } from "../../core/bytes.ts";
+import { flagsOf, withHeader, withoutHeader } from "../../core/consul.ts";
 import { useAction } from "../../core/use-action.ts";
+import { ConsulNote } from "../../ui/consul.tsx";
 import { Dialog } from "../../ui/dialog.tsx";
 import { Diff } from "../../ui/editor.tsx";
 import { LeaseWarning } from "../../ui/lease-warning.tsx";
@@ -17,8 +20,10 @@ type Props = {
   readonly live: LiveKey;
   /** Only the first one counts: a write never replaces a version that the user has not seen. */
   readonly base: KeyState;
-  /** null deletes the key. */
+  /** Without the Consul gateway's header. null deletes the key. */
   readonly value: WireBytes | null;
+  /** Consul's flags. Default: those that the key has, or had when it was deleted during the edit. */
+  readonly flags?: bigint;
   readonly verb: "Save" | "Restore" | "Delete";
   readonly valueLabel?: string;
   onClose(): void;
@@ -28,6 +33,9 @@ type Props = {
 export function WriteDialog({ live, value, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
   const [{ base, isConflict, hadLease }, setCondition] = useState({ base: given.base, isConflict: false, hadLease: false });
   const { isBusy, error, run } = useAction();
+  const flags = given.flags ?? flagsOf(base.value ?? given.base.value);
+  const stored = useMemo(() => (value === null ? null : withHeader(value, flags, base.value)), [value, flags, base]);
+  const baseValue = useMemo(() => withoutHeader(base.value), [base]);
   const isOpen = useRef(true);
   useLayoutEffect(() => {
     return () => {
@@ -35,7 +43,7 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
     };
   }, []);
   const submit = async (): Promise<void> => {
-    const current = await live.write(base, value);
+    const current = await live.write(base, stored);
     // The user may have gone back and typed more, which `onWritten` would discard.
     if (!isOpen.current) return;
     if (current === null) onWritten();
@@ -72,11 +80,12 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
       {value !== null && base.lease === undefined && (
         <LeaseWarning name={live.key} earlierLease={hadLease ? "ended" : verb === "Restore" ? "unknown" : "none"} />
       )}
-      {value !== null && <Comparison base={base} value={value} valueLabel={valueLabel} />}
-      {value === null && base.value !== null && (
+      {stored !== null && <Comparison base={base} stored={stored} valueLabel={valueLabel} />}
+      {value === null && baseValue !== null && (
         <>
           <p>This deletes version {base.version}. It can be restored only while it is in the history.</p>
-          <ValueView value={base.value} format={modeFor(base.value)} />
+          <ConsulNote header={consulValueOf(base.value)} />
+          <ValueView value={baseValue} format={modeFor(baseValue)} />
         </>
       )}
       <ErrorNotice error={error} />
@@ -90,13 +99,15 @@ function ignoreRepeatedClick(event: MouseEvent): void {
   if (event.detail > 1) event.preventDefault();
 }
 
-type ComparisonProps = { readonly base: KeyState; readonly value: WireBytes; readonly valueLabel: string };
+type ComparisonProps = { readonly base: KeyState; readonly stored: WireBytes; readonly valueLabel: string };
 
-function Comparison({ base, value, valueLabel }: ComparisonProps): JSX.Element {
+function Comparison({ base, stored, valueLabel }: ComparisonProps): JSX.Element {
   const { before, after, isSame } = useMemo(() => {
-    const mode = modeFor(base.value, value);
-    return { before: toEditable(base.value, mode), after: toEditable(value, mode), isSame: areSame(base.value, value) };
-  }, [base, value]);
+    const [old, value] = [withoutHeader(base.value), withoutHeader(stored)];
+    const mode = modeFor(old, value);
+    return { before: toEditable(old, mode), after: toEditable(value, mode), isSame: areSame(base.value, stored) };
+  }, [base, stored]);
+  const consulEffect = useMemo(() => consulEffectOf(base.value, stored), [base, stored]);
   return (
     <>
       {isSame && <Notice tone="neutral">Both values are the same. Writing changes only the version.</Notice>}
@@ -108,6 +119,15 @@ function Comparison({ base, value, valueLabel }: ComparisonProps): JSX.Element {
         The value is written only if the key {base.value === null ? "is still absent" : `still has version ${base.version}`}.
         {base.lease !== undefined && " The key keeps its lease."}
       </p>
+      {consulEffect !== null && <p class="muted">{consulEffect}</p>}
     </>
   );
+}
+
+function consulEffectOf(replaced: WireBytes | null, stored: WireBytes): string | null {
+  const [before, after] = [consulValueOf(replaced), consulValueOf(stored)];
+  if (before === null && after === null) return null;
+  const [from, to] = [before?.flags ?? 0n, after?.flags ?? 0n];
+  const lock = after?.session == null ? "is written without a lock" : `stays locked by session ${after.session}`;
+  return `Consul's flags ${from === to ? "stay" : `change from ${from} to`} ${to}, and the key ${lock}.`;
 }

@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { ListResponse } from "../../../epoxy-client/src/client.ts";
+import { createCopyFilter } from "../../../input/consul-entries.ts";
 import { exportLines } from "../../../input/json-lines.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
@@ -22,12 +23,14 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const { isBusy, error, run } = useAction();
   const download = async (): Promise<void> => {
     const parts: Blob[] = [];
+    const copies = createCopyFilter();
     let [keys, bytes] = [0, 0];
     for (let cursor: string | null | undefined; cursor !== null; ) {
       const page: ListResponse = await client.list({ prefix, cursor, limit: fixedLimits.listEntriesMax, signal });
-      const part = new Blob([exportLines(page.entries)]);
+      const entries = page.entries.flatMap((entry) => copies.copyOf(entry) ?? []);
+      const part = new Blob([exportLines(entries)]);
       parts.push(part);
-      keys += page.entries.length;
+      keys += entries.length;
       bytes += part.size;
       cursor = page.cursor;
       if (bytes > EXPORT_BYTES_MAX)
@@ -36,7 +39,7 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     }
     const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
     saveFile(new Blob(parts, { type: "application/jsonl" }), name);
-    onDone(`Exported ${plural(keys, "key")} to ${name}.`);
+    onDone([`Exported ${plural(keys, "key")} to ${name}.`, ...copies.warnings()].join(" "));
   };
   const submit = (
     <button type="submit" class="primary" disabled={isBusy}>

@@ -7,6 +7,7 @@ import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
+import { ConsulNote } from "../../ui/consul.tsx";
 import type { Place, Trail } from "./place.ts";
 
 export type ListingProps = { readonly place: Place; readonly trail: Trail };
@@ -48,6 +49,7 @@ function Row({ row, folderLength }: { readonly row: KeyRow; readonly folderLengt
           </svg>
           <span class="bytes">{labelOf(name, NAME_CHARACTERS_MAX)}</span>
         </a>
+        <ConsulNote header={key?.consul} />
       </td>
       <td class="number">{key && formatBytes(key.valueBytes)}</td>
       <td class="number">{key?.version}</td>

@@ -1,10 +1,13 @@
 /** The holders and waiters of a lock, a semaphore or a leadership. */
 import type { JSX } from "preact";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
+import type { ConsulValue } from "../../../input/consul-value.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { formatCount } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";
+import { ConsulFacts } from "../../ui/consul.tsx";
 import { Card, Empty } from "../../ui/layout.tsx";
 import { Badge, ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { LeaseLink } from "./lease-link.tsx";
@@ -27,8 +30,22 @@ export function LockCard({ name }: { readonly name: WireBytes }): JSX.Element {
   );
 }
 
+function ConsulStatus({ consul }: { readonly consul: ConsulValue }): JSX.Element {
+  return (
+    <>
+      <dl class="facts">
+        <ConsulFacts header={consul} />
+      </dl>
+      <p class="muted">A Consul client wrote this key. Epoxy's own locks on this name wait until the key is deleted.</p>
+    </>
+  );
+}
+
 function Status({ lock: { limit, holders, waiters, fencingToken } }: { readonly lock: Lock }): JSX.Element {
   if (holders.length + waiters.length === 0) return <Empty>No client holds this name, and none is in its queue.</Empty>;
+  const [first] = holders;
+  const consul = first?.lease === null ? consulValueOf(first.owner) : null;
+  if (consul !== null) return <ConsulStatus consul={consul} />;
   const rows = [
     ...holders.slice(0, ROWS_MAX).map((each) => ({ ...each, holds: true, state: limit > 1 ? `Holds slot ${each.slot}` : "Holder" })),
     ...waiters.slice(0, ROWS_MAX).map((each, i) => ({ ...each, holds: false, state: `Waiter ${i + 1}` })),
