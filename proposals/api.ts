@@ -49,6 +49,8 @@ export type ListInput = {
   /** Groups keys into folders: a key with the delimiter after the prefix is listed only up to that delimiter. "" disables folders. */
   readonly delimiter: string;
   readonly read: "linearizable" | "local";
+  /** Also lists tombstones. */
+  readonly tombstones?: boolean;
   /** For a linearizable list. */
   readonly timeoutMs: number;
 };

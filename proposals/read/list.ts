@@ -31,7 +31,7 @@ async function listOrdered(ctx: Context, reader: Reader, input: ListInput, deadl
   const before = ctx.executed.frontier();
   await waitForWrites(ctx, input.prefix, deadlineMs);
   const page = await list(ctx, reader, { ...input, read: "local", timeoutMs: deadlineMs - ctx.clock.monotonicMs() });
-  const counters = page.entries.flatMap(({ key, value }) => (parseCounter(value) === null ? [] : [key]));
+  const counters = page.entries.flatMap(({ key, value }) => (value === null || parseCounter(value) === null ? [] : [key]));
   const added = counters.length === 0 ? [] : await addedTo(ctx, counters, before);
   if (added.length === 0) return page;
   const readAgain = async (key: Key) => [key, await reader.readLinearizable(key, deadlineMs - ctx.clock.monotonicMs())] as const;
@@ -40,7 +40,7 @@ async function listOrdered(ctx: Context, reader: Reader, input: ListInput, deadl
     const state = states.get(entry.key);
     return state === undefined ? entry : { key: entry.key, ...state };
   };
-  return { ...page, entries: page.entries.map(newest).filter(({ value }) => value !== null) };
+  return { ...page, entries: page.entries.map(newest).filter(({ value }) => value !== null || input.tombstones) };
 }
 
 /** Skips empty pages, which clients may mistake for the end. Returns one only after very many tombstones, or if the timeout is short. */
@@ -58,7 +58,7 @@ export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read"
  * A page ends at `limit` entries and folders, or at limits.pageBytesMax, but has at least one. It also ends after limits.listNamesMax
  * names, even without an entry, because thousands of consecutive keys may be tombstones.
  */
-async function readPage(ctx: Context, { prefix, after, limit, delimiter }: Omit<ListInput, "read">): Promise<ListPage> {
+async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">): Promise<ListPage> {
   const entries: KeyEntry[] = [];
   const folders: Key[] = [];
   let bytes = 0;
@@ -72,9 +72,9 @@ async function readPage(ctx: Context, { prefix, after, limit, delimiter }: Omit<
     for (const [i, key] of keys.entries()) {
       const state = states[i];
       // The empty key has the members of the cluster. The rest of a folder that was found may still be among these names.
-      if (key !== "" && state?.value != null && (next === null || key > next)) {
+      if (key !== "" && state != null && (state.value !== null || tombstones) && (next === null || key > next)) {
         const folder = folderOf(key, prefix, delimiter);
-        bytes += folder === null ? key.length + state.value.byteLength : folder.length;
+        bytes += folder === null ? key.length + (state.value?.byteLength ?? 0) : folder.length;
         const found = entries.length + folders.length;
         if (found === limit || (found > 0 && bytes > ctx.limits.pageBytesMax)) return { entries, folders, next };
         if (folder === null) entries.push({ key, ...state });

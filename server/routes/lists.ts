@@ -2,7 +2,7 @@
 
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
-import type { ListInput, ListPage } from "../../proposals/api.ts";
+import type { KeyEntry, ListInput, ListPage } from "../../proposals/api.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { checkPermission } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
@@ -15,7 +15,7 @@ import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./page
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { ListResponse } from "./schemas/keys.ts";
 
-const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "maxAgeMs", "delimiter", "keysOnly", "countOnly"] as const;
+const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "maxAgeMs", "delimiter", "keysOnly", "countOnly", "tombstones"] as const;
 const LIST_MODES = ["local", "linearizable"] as const;
 
 const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
@@ -43,6 +43,7 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
     ),
     keysOnly: flag("Leaves the values out."),
     countOnly: flag("Returns the number of the page's entries and folders instead of listing them."),
+    tombstones: flag("Also lists deleted keys, until they are purged. They have `deleted`, the version of their deletion, and no value."),
   });
   const schema = {
     tags: ["kv"],
@@ -66,14 +67,20 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
       limit: limit === undefined && countOnly ? fixedLimits.listEntriesMax : limitOf(limit),
       delimiter: query.delimiter ?? "",
       read: mode,
+      tombstones: booleanOf(query.tombstones, "query.tombstones"),
       timeoutMs: timeoutOf(request.headers),
     };
     const { result: found, read: served } = await readPage(deps, admission, input, maxAgeOfQuery(query));
     const next = cursorOf(found.next);
     if (countOnly) return { count: found.entries.length + found.folders.length, cursor: next, read: served };
-    const entries = found.entries.map((entry) => (keysOnly ? { ...entryToJson(entry), value: undefined } : entryToJson(entry)));
+    const entries = found.entries.map((entry) => listed(entry, keysOnly));
     return { entries, ...(input.delimiter === "" ? {} : { folders: found.folders.map(keyToJson) }), cursor: next, read: served };
   });
+}
+
+function listed(entry: KeyEntry, keysOnly: boolean): object {
+  if (entry.value !== null && !keysOnly) return entryToJson(entry);
+  return { key: keyToJson(entry.key), version: entry.version, lease: entry.lease, deleted: entry.value === null || undefined };
 }
 
 async function readPage(

@@ -61,9 +61,10 @@ export const ReadsResponse = open("ReadsResponse", {
     description: "In the order of the requested keys. Each key is read on its own, so two entries may be from different moments.",
   }),
 });
+const deleted = Type.Optional(Type.Boolean({ description: "True for a tombstone, which only `tombstones=true` lists." }));
 export const ListResponse = open("ListResponse", {
   ...served,
-  entries: Type.Optional(Type.Array(open("ListedEntry", { ...entry, value: Type.Optional(JsonBytes) }))),
+  entries: Type.Optional(Type.Array(open("ListedEntry", { ...entry, value: Type.Optional(JsonBytes), deleted }))),
   folders: Type.Optional(Type.Array(JsonBytes, { description: "Each ends with the delimiter. As a prefix, it lists the next level." })),
   count: Type.Optional(Type.Integer()),
   cursor: Cursor,
