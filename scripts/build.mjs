@@ -11,7 +11,20 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const dist = join(root, "dist");
 const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
 /** The folders that run in production. tsconfig.build.json names the same ones. */
-const folders = ["input", "protocol", "proposals", "activities", "workflows", "server", "epoxy-client/src", "health", "cli", "sim", "lab"];
+const folders = [
+  "input",
+  "protocol",
+  "proposals",
+  "activities",
+  "workflows",
+  "server",
+  "epoxy-client/src",
+  "health",
+  "consul",
+  "cli",
+  "sim",
+  "lab",
+];
 /** Other files that change the result of a build. */
 const inputs = [
   "package.json",

@@ -22,6 +22,7 @@ const order: Record<string, readonly string[]> = {
     `backup store replica.ts loops.ts parts.ts create-context.ts peer-handler.ts membership leases tombstones recovery read write idempotency sync execution core api.ts semaphore.ts timers.ts ports.ts stop.ts`.split(
       " ",
     ),
+  consul: ["run-gateway.ts", "gateway.ts", "http", "cluster", "rules"],
   server:
     `run-server.ts run-worker.ts bootstrap.ts identity-check.ts process-metrics.ts components.ts app.ts worker-app.ts routes console backup peers temporal store settings http access
     telemetry stop-on-signals.ts build-name.ts single-flight.ts clock.ts timeouts.ts`.split(/\s+/),
@@ -34,7 +35,7 @@ const owners: { readonly name: RegExp; readonly allowed: RegExp }[] = [
   { name: /^@bare-ts\/lib$/, allowed: /^(protocol\/wire|test)\// },
   { name: /^@temporalio\/workflow$/, allowed: /^(workflows|test)\// },
   { name: /^@temporalio\/(worker|client|activity)$/, allowed: /^(server|activities|cli|scripts|bench|test)\// },
-  { name: /^fastify$|^@fastify\//, allowed: /^(server|test)\// },
+  { name: /^fastify$|^@fastify\//, allowed: /^(server|consul|test)\// },
 ];
 
 describe("the import arrows of ARCHITECTURE.md", () => {
@@ -107,7 +108,7 @@ function checkPackage(path: string, from: string): string | null {
   return owner === undefined || owner.allowed.test(path) ? null : `only ${owner.allowed.source} may`;
 }
 
-test("inside proposals/ and server/ imports go down, too", () => {
+test("inside proposals/, server/ and consul/ imports go down, too", () => {
   const complaints = Object.entries(order).flatMap(([folder, places]) => {
     const placeOf = (path: string) => places.indexOf(path.split("/")[1] as string);
     return shipped

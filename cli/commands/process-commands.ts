@@ -1,5 +1,6 @@
 /** The commands that run processes: a server, a worker, a local cluster, the demo. */
 import { type Command, Option } from "commander";
+import { DEFAULT_CAPACITY } from "../../consul/rules/limits.ts";
 import { withClientOptions } from "../client-options.ts";
 import { ROLES } from "../start/messages.ts";
 import { registerDevCommands } from "./dev-commands.ts";
@@ -78,5 +79,20 @@ export function registerProcessCommands(program: Command): void {
     .option("--json", "print JSON")
     .addHelpText("after", "\nExamples:\n  epoxy config check --config epoxy.json\n  EPOXY_NAME=paris epoxy config check --json")
     .action(async (_options, command: Command) => (await import("./config.ts")).check(command.opts()));
+  withClientOptions(program.command("consul-gateway"))
+    .description("serve Consul's KV, session and transaction API, for tools such as Patroni, OpenTofu and Traefik")
+    .option("--listen <host:port>", "listen here for Consul's clients", "127.0.0.1:8500")
+    .option("--datacenter <name>", "the Consul datacenter that clients may name; the same in all regions", "dc1")
+    .option("--tls-cert <file>", "TLS for Consul's clients: the certificate (PEM)")
+    .option("--tls-key <file>", "and its key")
+    .option("--tls-ca <file>", "require client certificates from this CA")
+    .option("--max-blocked-queries <n>", "refuse further blocking queries at this gateway", String(DEFAULT_CAPACITY.blockedQueries))
+    .option("--max-sessions <n>", "refuse further sessions once the cluster has this many", String(DEFAULT_CAPACITY.sessions))
+    .option("--insecure", "serve other machines without a token and TLS")
+    .addHelpText(
+      "after",
+      "\nIts token needs the scope write for all keys.\n\nExamples:\n  epoxy consul-gateway --api http://127.0.0.1:7110,http://127.0.0.1:7120\n  epoxy consul-gateway --listen 0.0.0.0:8501 --token-file token --tls-cert cert.pem --tls-key key.pem",
+    )
+    .action(async (options, command: Command) => (await import("./consul-gateway.ts")).consulGateway(options, command));
   registerDevCommands(program);
 }

@@ -66,6 +66,11 @@ export function checkClientOptions(options: ClientOptions<Credential>): void {
 }
 
 export function assembleClient(options: ClientOptions<Credential>, ports: Ports) {
+  return assembleWithTransport(options, ports).client;
+}
+
+/** Also returns the transport, over which the Consul gateway makes calls that the client has no method for. */
+export function assembleWithTransport(options: ClientOptions<Credential>, ports: Ports) {
   const { agent, runtime } = ports;
   // No user or password is ever sent, and errors name the endpoint.
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
@@ -101,7 +106,7 @@ export function assembleClient(options: ClientOptions<Credential>, ports: Ports)
   const holdings = createHoldings(transport, readKey);
   const lists = createLists(invoke);
   const writes = { checkAndSet: commands.checkAndSet, txn: commands.txn, txnOnRelease: createCommands(invokeRelease).txn };
-  return {
+  const client = {
     ...commands,
     ...keys,
     update: createUpdate({ readKey, ...keys }, transport.timeoutMs, runtime),
@@ -136,6 +141,7 @@ export function assembleClient(options: ClientOptions<Credential>, ports: Ports)
       await agent.close();
     },
   };
+  return { client, transport };
 }
 
 /** Carries the releases of locks while the client closes and refuses all other calls. It tries each endpoint once, to keep `close` short. */

@@ -9,7 +9,7 @@ const slowFolders = ["browser", "cluster", "faults", "limits", "postgres"];
 /** These folders' tests run whole clusters, whose failure detectors would take a busy machine for a fault. Nothing runs beside them. */
 const exclusiveFolders = ["browser", "cluster", "faults", "limits"];
 /** Loading the modules that these folders test takes longer than most of their tests, so several files share a process. */
-const sharedFolders = ["cli", "cli/dev", "client", "input", "lab", "proposals", "protocol", "server", "sim"];
+const sharedFolders = ["cli", "cli/dev", "client", "consul", "input", "lab", "proposals", "protocol", "server", "sim"];
 const sharedFilesMax = 16;
 /** Replaces a module for its whole process. */
 const unshared = ["server/peer-versions.test.ts"];

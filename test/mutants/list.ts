@@ -1,4 +1,5 @@
 import { boundedReads } from "./bounded-reads.ts";
+import { consul } from "./consul.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
 import { leases } from "./leases.ts";
@@ -21,4 +22,5 @@ export const mutants: readonly Mutant[] = [
   ...leases,
   ...keys,
   ...tombstones,
+  ...consul,
 ];

@@ -18,6 +18,7 @@ const COPIED = [
   "server",
   "epoxy-client/src",
   "health",
+  "consul",
   "cli",
   "deploy",
   "activities",

@@ -1,0 +1,87 @@
+/** The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks. All of them retry and fail over. */
+import { assembleWithTransport, type ClientOptions, type Credential } from "../../epoxy-client/src/assemble.ts";
+import { queryOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import type { Client } from "../../epoxy-client/src/client.ts";
+import { jsonBody, keyedCall } from "../../epoxy-client/src/commands.ts";
+import type { Ports } from "../../epoxy-client/src/http.ts";
+import { type Call, jsonWith } from "../../epoxy-client/src/outcome.ts";
+import type { Runtime } from "../../epoxy-client/src/runtime.ts";
+import { call } from "../../epoxy-client/src/transport.ts";
+import type { SessionView } from "../../server/console/session-view.ts";
+import { isListed, type Stored } from "../rules/records.ts";
+
+/** As long as a Consul agent retries while there is no leader. */
+export const TIMEOUT_MS = 7_000;
+/** Three of the largest values fit into one response. */
+const KEYS_PER_READ = 3;
+
+export type ReadMode = "local" | "linearizable";
+/** With `keysOnly`, each value is empty. The timeout applies to each page. */
+export type Listing = { readonly read: ReadMode; readonly keysOnly: boolean; readonly tombstones: boolean; readonly timeoutMs: number };
+type Listed = { readonly key: WireBytes; readonly value?: WireBytes; readonly version: number; readonly deleted?: true };
+type Page = { readonly entries: readonly Listed[]; readonly cursor: string | null };
+
+export type Epoxy = {
+  readonly client: Client;
+  readonly runtime: Runtime;
+  /** Aborted when the client is closed, which ends the gateway's background loops. */
+  readonly closed: AbortSignal;
+  /** The endpoint that the next call goes to. */
+  preferred(): string | undefined;
+  /** Each key is read on its own. */
+  read(keys: readonly string[], read: ReadMode, timeoutMs?: number): Promise<Stored[]>;
+  /** Yields pages in byte order. */
+  list(prefix: string, listing: Listing): AsyncGenerator<Stored[]>;
+  /** Grants a lease that the client does not renew. */
+  grant(ttlMs: number): Promise<string>;
+  tokenBase(timeoutMs?: number): Promise<number>;
+  permissionsOf(token: string | null, timeoutMs: number): Promise<SessionView["permissions"]>;
+};
+
+export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy {
+  const { client, transport } = assembleWithTransport({ ...options, timeoutMs: TIMEOUT_MS }, ports);
+  const get = <T extends object>(path: string, field: keyof T & string, timeoutMs?: number): Call<T> => {
+    return { method: "GET", path, effect: "read", timeoutMs, take: jsonWith<T>(field) };
+  };
+  // Local reads go where writes go. From a partitioned datacenter they would stay stale, and fail every check of a transaction.
+  const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
+  /** It is constant in a cluster, and the client refuses any other cluster. */
+  let tokenBase: number | undefined;
+  return {
+    client,
+    runtime: ports.runtime,
+    closed: transport.closed,
+    preferred: () => transport.endpoints.order()[0],
+    async read(keys, read, timeoutMs) {
+      const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
+      const parts = Array.from({ length: Math.ceil(keys.length / KEYS_PER_READ) }, (_, i) => {
+        const body = jsonBody({ keys: keys.slice(i * KEYS_PER_READ, (i + 1) * KEYS_PER_READ), read });
+        return call(transport, { ...common, ...body, method: "POST", needs: needsOf(read), canMultiplex: true });
+      });
+      return (await Promise.all(parts)).flatMap(({ entries }) => entries);
+    },
+    async *list(prefix, { read, keysOnly, tombstones, timeoutMs }) {
+      const flags = { keysOnly: keysOnly ? "true" : undefined, tombstones: tombstones ? "true" : undefined };
+      for (let cursor: string | null | undefined; cursor !== null; ) {
+        const path = `/v1/kv?${queryOf({ prefix, read, cursor, limit: "1000", ...flags })}`;
+        const page: Page = await call(transport, { ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
+        yield page.entries.flatMap(({ key, value = "", deleted, ...rest }) =>
+          isListed(prefix, key) ? { ...rest, key, value: deleted ? null : value } : [],
+        );
+        cursor = page.cursor;
+      }
+    },
+    async grant(ttlMs) {
+      const request = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<{ id: string }>("id") }, {});
+      return (await call(transport, { ...request, canMultiplex: false })).id;
+    },
+    async tokenBase(timeoutMs) {
+      tokenBase ??= (await call(transport, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
+      return tokenBase;
+    },
+    async permissionsOf(token, timeoutMs) {
+      const asCaller = { ...transport, token: () => token, sentTokens: new Map() };
+      return (await call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs))).permissions;
+    },
+  };
+}

@@ -1,0 +1,93 @@
+/** Blocking queries (spec/CONSUL.md steps 9 and 10). */
+import { Refusal } from "../rules/refusal.ts";
+import type { Changes } from "./changes.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+import type { Range } from "./subscriptions.ts";
+
+/** How often a stale query reads while no quorum confirms its result. */
+const POLL_MS = 1_000;
+
+/** `body` is null if nothing was found. */
+export type Result = { readonly index: number; readonly body: Uint8Array | null };
+
+export type Query = {
+  readonly range: Range;
+  /** Queries with the same range and variant have the same result. */
+  readonly variant: string;
+  read(mode: ReadMode): Promise<Result>;
+};
+export type Blocking = {
+  readonly isStale: boolean;
+  /** The index that the client has. 0 does not block. */
+  readonly index: number;
+  readonly waitMs: number;
+  /** Aborted when the client has left. */
+  readonly signal: AbortSignal;
+};
+export type Queries = {
+  run(query: Query, blocking: Blocking): Promise<Result>;
+  blocked(): number;
+  /** Ends the wait of all queries, including later ones. */
+  drain(): void;
+};
+
+export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: number): Queries {
+  const draining = new AbortController();
+  const batches = new Map<string, Promise<Result>>();
+  let blocked = 0;
+
+  /** Equal reads of one turn, such as those that one change wakes, share a result. None joins a read that has begun. */
+  function readShared({ range, variant, read }: Query, mode: ReadMode): Promise<Result> {
+    const name = JSON.stringify([range, variant, mode]);
+    const begin = () => {
+      batches.delete(name);
+      return read(mode);
+    };
+    const batch = batches.get(name) ?? new Promise<void>((resolve) => runtime.atEndOfTurn(resolve)).then(begin);
+    batches.set(name, batch);
+    return batch;
+  }
+
+  /** A lower index is a change too, after a purge or a restore. Only a linearizable read can tell that from a lagging datacenter. */
+  async function readIfChanged(query: Query, { isStale, index }: Blocking): Promise<Result | "unchanged" | "unconfirmed"> {
+    const confirm = () => readShared(query, "linearizable").then((result) => (result.index === index ? "unchanged" : result));
+    if (!isStale) return confirm();
+    const local = await readShared(query, "local");
+    if (local.index > index) return local;
+    return changes.isFresh() ? confirm().catch(() => "unconfirmed" as const) : "unconfirmed";
+  }
+
+  /** @returns null if nothing changed in time */
+  async function awaitChange(query: Query, blocking: Blocking): Promise<Result | null> {
+    const passedMs = runtime.stopwatch();
+    let woken = new AbortController();
+    // The subscription precedes the read, so a change is in the result or wakes the query.
+    const unsubscribe = changes.subscribe(query.range, () => woken.abort("changed"));
+    blocked++;
+    try {
+      while (passedMs() < blocking.waitMs && !blocking.signal.aborted && !draining.signal.aborted) {
+        woken = new AbortController();
+        const found = await readIfChanged(query, blocking);
+        if (typeof found !== "string") return found;
+        const sleepMs = Math.min(Math.ceil(blocking.waitMs - passedMs()) + 1, found === "unconfirmed" ? POLL_MS : Infinity);
+        await runtime.sleep(Math.max(0, sleepMs), [woken.signal, blocking.signal, draining.signal]);
+      }
+      return null;
+    } finally {
+      blocked--;
+      unsubscribe();
+    }
+  }
+
+  return {
+    async run(query, blocking) {
+      if (blocking.index !== 0 && blocked >= blockedMax)
+        throw new Refusal(429, `This gateway holds ${blockedMax} blocked queries: use another one, or raise --max-blocked-queries`);
+      const changed = blocking.index === 0 ? null : await awaitChange(query, blocking);
+      if (blocking.signal.aborted) throw new Refusal(499, "The client closed its connection");
+      return changed ?? readShared(query, blocking.isStale ? "local" : "linearizable");
+    },
+    blocked: () => blocked,
+    drain: () => draining.abort(),
+  };
+}

@@ -1,0 +1,65 @@
+/** Releases the locks of ended sessions, and times their lock-delays (spec/CONSUL.md steps 12 and 13). Every gateway does both. */
+import type { Logger } from "../../proposals/ports.ts";
+import { OPERATIONS_MAX } from "../rules/limits.ts";
+import { keysOf, planRelease } from "../rules/plans.ts";
+import { LOCKS, lockOf, type Stored } from "../rules/records.ts";
+import type { Changes } from "./changes.ts";
+import type { Epoxy } from "./epoxy.ts";
+import type { LockIndex } from "./lock-index.ts";
+import { transact } from "./transact.ts";
+
+/** Rounds are jittered, so that one gateway is usually done before another one begins. */
+const ROUND_MS = { min: 200, jitter: 600 };
+const LEASE_MS_MIN = 2_000;
+
+export type Reaper = {
+  /** Releases the locks that the index has for these sessions, if they have ended. */
+  release(sessions: readonly string[]): Promise<void>;
+  /** Reaps until the client is closed. It never rejects. */
+  run(): Promise<void>;
+};
+
+export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, log: Pick<Logger, "warn">): Reaper {
+  const { client, runtime, closed } = epoxy;
+
+  async function release(sessions: readonly string[]): Promise<void> {
+    const locks = sessions.flatMap((session) => Array.from(index.held.get(session) ?? [], (key) => ({ key, session })));
+    for (const page of pagesOf(locks))
+      await Promise.all(page.map((lock) => transact(epoxy, keysOf([lock]), (view) => planRelease(view, lock.key, lock.session))));
+  }
+
+  /** The lease is granted after the release was read, so the delay is never too short, however long this process pauses. */
+  async function timeDelays(keys: readonly string[]): Promise<void> {
+    const leases = new Map<number, Promise<string>>();
+    const attach = async (record: Stored) => {
+      const lock = lockOf(record);
+      if (lock?.session !== null || record.lease !== undefined) return;
+      const lease = leases.get(lock.delayMs) ?? epoxy.grant(Math.max(LEASE_MS_MIN, Math.ceil(lock.delayMs)));
+      leases.set(lock.delayMs, lease);
+      await client.checkAndSet(record.key, { expectVersion: record.version }, record.value, { lease: await lease });
+    };
+    const names = keys.map((key) => LOCKS + key);
+    await Promise.all((await epoxy.read(names, "local")).map(attach));
+  }
+
+  async function runRound(): Promise<void> {
+    await index.load();
+    await release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
+    for (const page of pagesOf([...index.delayed])) await timeDelays(page);
+  }
+
+  return {
+    release,
+    async run() {
+      while (!closed.aborted) {
+        if (changes.isFresh())
+          await runRound().catch((error) => log.warn({ error: String(error) }, "releasing locks failed, and is retried"));
+        await runtime.sleep(ROUND_MS.min + ROUND_MS.jitter * runtime.random(), [closed]);
+      }
+    },
+  };
+}
+
+export function* pagesOf<T>(items: readonly T[]): Generator<T[]> {
+  for (let at = 0; at < items.length; at += OPERATIONS_MAX) yield items.slice(at, at + OPERATIONS_MAX);
+}

@@ -1,0 +1,70 @@
+/** A session is a record that is attached to a lease, and it ends when that record is deleted (spec/CONSUL.md step 11). */
+import type { NewSession } from "../rules/bodies.ts";
+import { asUuid, SESSIONS, type Stored } from "../rules/records.ts";
+import { Refusal } from "../rules/refusal.ts";
+import type { Changes } from "./changes.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+import type { LockIndex } from "./lock-index.ts";
+import type { Reaper } from "./reaper.ts";
+
+export type Sessions = {
+  /** @returns its id */
+  create(wanted: NewSession): Promise<string>;
+  /** The record of a session, which may have ended just now. null if there is none, as for the id of a native lease. */
+  find(id: string): Promise<Stored | null>;
+  /** @returns false if the session has ended */
+  renew(record: Stored): Promise<boolean>;
+  destroy(record: Stored): Promise<void>;
+};
+
+type Dependencies = { readonly epoxy: Epoxy; readonly changes: Changes; readonly index: LockIndex; readonly reaper: Reaper };
+
+export function createSessions({ epoxy, changes, index, reaper }: Dependencies, sessionsMax: number): Sessions {
+  const { client, runtime } = epoxy;
+  let creating = 0;
+  const read = async (key: string, mode: ReadMode) => (await epoxy.read([key], mode)).find(({ value }) => value !== null) ?? null;
+
+  /** Every acquire is ordered before the session's end. So once the watch has delivered that, the index has all its locks. */
+  async function releaseLocks(id: string, delivered: AbortSignal): Promise<void> {
+    await runtime.sleep(changes.readTimeoutMs(), [delivered, epoxy.closed]);
+    await index.load();
+    await reaper.release([id]);
+  }
+
+  return {
+    async create({ session, leaseMs }) {
+      await index.load();
+      if (index.sessions.size + creating >= sessionsMax)
+        throw new Refusal(429, `The cluster has ${sessionsMax} sessions: destroy some, or raise --max-sessions`);
+      creating++;
+      try {
+        const lease = leaseMs === null ? undefined : await epoxy.grant(leaseMs);
+        const id = asUuid(lease ?? runtime.randomId());
+        await client.put(SESSIONS + id, JSON.stringify(session), { lease });
+        return id;
+      } finally {
+        creating--;
+      }
+    },
+    find: async (id) => (await read(SESSIONS + id, "local")) ?? read(SESSIONS + id, "linearizable"),
+    async renew({ key, lease }) {
+      // The lease of a destroyed session may be left, so the record must be read too.
+      const [record, isRenewed] = await Promise.all([read(key, "linearizable"), lease === undefined || client.renewLease(lease)]);
+      return record !== null && isRenewed;
+    },
+    async destroy({ key, lease }) {
+      const delivered = new AbortController();
+      const unsubscribe = changes.subscribe({ name: key, isPrefix: false }, (change) => {
+        if (typeof change === "string" || change.value === null) delivered.abort();
+      });
+      try {
+        const { results } = await client.checkAndSet(key, { expectNoneOf: [null] }, null);
+        if (results[0]?.ok !== true) delivered.abort();
+        // The session has ended. If these fail, a reaper releases its locks, and its lease expires.
+        await Promise.allSettled([releaseLocks(key.slice(SESSIONS.length), delivered.signal), lease && client.revokeLease(lease)]);
+      } finally {
+        unsubscribe();
+      }
+    },
+  };
+}

@@ -1,0 +1,118 @@
+/** Prefix reads as snapshots, which Epoxy's lists are not (spec/CONSUL.md steps 7 and 8). */
+import { LIST_BYTES_MAX } from "../rules/limits.ts";
+import { fenceOf, type Stored } from "../rules/records.ts";
+import { quote, Refusal } from "../rules/refusal.ts";
+import type { Change, Changes } from "./changes.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+
+/** About what an entry takes in memory beside its key and value. */
+const ENTRY_BYTES = 128;
+const ATTEMPTS = 3;
+
+/** The keys and tombstones of a prefix at one moment, in byte order. With `keysOnly`, values may be empty. */
+export type ReadPrefix = (prefix: string, read: ReadMode, keysOnly: boolean) => Promise<readonly Stored[]>;
+
+export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => void): ReadPrefix {
+  let bytesInFlight = 0;
+
+  async function collect(prefix: string, read: ReadMode, keysOnly: boolean): Promise<Stored[]> {
+    const entries: Stored[] = [];
+    let bytes = 0;
+    try {
+      for await (const page of epoxy.list(prefix, { read, keysOnly, tombstones: true, timeoutMs: changes.readTimeoutMs() })) {
+        const added = page.reduce((sum, entry) => sum + sizeOf(entry), 0);
+        bytes += added;
+        bytesInFlight += added;
+        if (bytes > LIST_BYTES_MAX.each)
+          throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or purge tombstones`);
+        if (bytesInFlight > LIST_BYTES_MAX.all) throw new Refusal(429, "Too many large lists are in flight: retry later");
+        entries.push(...page);
+      }
+      return entries;
+    } finally {
+      bytesInFlight -= bytes;
+    }
+  }
+
+  /** @returns null if the keys changed during a local read, or if the watch did not deliver all changes up to the fence */
+  async function attempt(prefix: string, read: ReadMode, keysOnly: boolean): Promise<readonly Stored[] | null> {
+    const first = await collect(prefix, "local", true);
+    const recording = record(changes, prefix);
+    try {
+      const second = await collect(prefix, read, keysOnly);
+      if (haveSameVersions(first, second)) return second;
+      if (read === "local") return null;
+      onFence();
+      const { version } = await epoxy.client.put(fenceOf(prefix), "", { timeoutMs: changes.readTimeoutMs() });
+      await epoxy.runtime.sleep(changes.readTimeoutMs(), [recording.whenFenced(version), epoxy.closed]);
+      const events = recording.before(version);
+      return events === null ? null : newestOf([...second, ...events]);
+    } finally {
+      recording.stop();
+    }
+  }
+
+  return async (prefix, read, keysOnly) => {
+    // A stale read needs a quorum only if the keys keep changing.
+    const modes: ReadMode[] = read === "local" ? ["local", "linearizable"] : ["linearizable"];
+    for (const mode of modes) {
+      for (let i = 0; i < ATTEMPTS; i++) {
+        const entries = await attempt(prefix, mode, keysOnly);
+        if (entries !== null) return entries;
+      }
+    }
+    throw new Refusal(500, `The gateway's watch was interrupted while it read ${quote(prefix)}: retry the request`);
+  };
+}
+
+/** Records the changes of a prefix and of its fence in the order of the watch, until the first gap. */
+function record(changes: Changes, prefix: string) {
+  const fence = fenceOf(prefix);
+  const events: Stored[] = [];
+  /** By the version of each write to the fence: how many events precede it. */
+  const fences = new Map<number, number>();
+  const ended = new AbortController();
+  let wanted: number | null = null;
+  let bytes = 0;
+  const listener = (change: Change): void => {
+    if (change === "stale" || ended.signal.aborted) return;
+    if (change === "gap" || bytes > LIST_BYTES_MAX.each) return ended.abort();
+    bytes += sizeOf(change);
+    if (change.key === fence) fences.set(change.version, events.length);
+    else events.push(change);
+    if (wanted !== null && fences.has(wanted)) ended.abort();
+  };
+  const stops = [
+    changes.subscribe({ name: prefix, isPrefix: true }, listener),
+    changes.subscribe({ name: fence, isPrefix: false }, listener),
+  ];
+  return {
+    /** A signal that is aborted once this version of the fence is recorded, or never will be. */
+    whenFenced(version: number): AbortSignal {
+      wanted = version;
+      if (fences.has(version)) ended.abort();
+      return ended.signal;
+    },
+    before: (version: number): Stored[] | null => (fences.has(version) ? events.slice(0, fences.get(version)) : null),
+    stop(): void {
+      for (const stop of stops) stop();
+    },
+  };
+}
+
+export function sizeOf({ key, value }: Stored): number {
+  return ENTRY_BYTES + key.length + (typeof value === "string" ? value : (value?.base64 ?? "")).length;
+}
+
+function haveSameVersions(a: readonly Stored[], b: readonly Stored[]): boolean {
+  return a.length === b.length && a.every(({ key, version }, i) => key === b[i]?.key && version === b[i].version);
+}
+
+/** The highest version of each key, in byte order. */
+function newestOf(entries: readonly Stored[]): Stored[] {
+  const newest = new Map<string, Stored>();
+  for (const entry of entries) if (entry.version > (newest.get(entry.key)?.version ?? 0)) newest.set(entry.key, entry);
+  return Array.from(newest.values(), (entry) => ({ entry, bytes: Buffer.from(entry.key) }))
+    .sort((a, b) => Buffer.compare(a.bytes, b.bytes))
+    .map(({ entry }) => entry);
+}

@@ -1,0 +1,57 @@
+/** The gateway uses its own token at Epoxy, so it checks each caller's scopes and prefixes itself (spec/CONSUL.md step 14). */
+import { fromWire } from "../../epoxy-client/src/bytes.ts";
+import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { checkPermission, hasPermission, type Scope, TOKEN_CHARACTERS_MAX, type TokenPermissions } from "../../server/access/tokens.ts";
+import type { Changes } from "../cluster/changes.ts";
+import type { Epoxy } from "../cluster/epoxy.ts";
+import { type Session, type Stored, sessionOf } from "../rules/records.ts";
+import { Refusal } from "../rules/refusal.ts";
+
+/** A revoked token works for at most this long. */
+const CACHE_MS = 5_000;
+const CACHE_ENTRIES_MAX = 1_000;
+
+/** @returns null if the cluster refuses this token. A cluster without tokens grants everything to every caller */
+export type LookUpToken = (token: string | null) => Promise<TokenPermissions | null>;
+
+export function createTokenCache(epoxy: Epoxy, changes: Changes): LookUpToken {
+  /** The oldest are first. */
+  const cache = new Map<string | null, { readonly ageMs: () => number; readonly permissions: ReturnType<LookUpToken> }>();
+  const lookUp: LookUpToken = async (token) => {
+    try {
+      const found = await epoxy.permissionsOf(token, changes.readTimeoutMs());
+      return found.map(({ scope, prefix }) => ({ scope, prefix: Buffer.from(fromWire(prefix)).toString("latin1") }));
+    } catch (error) {
+      if (error instanceof RequestError && error.status === 401) return null;
+      cache.delete(token);
+      throw error;
+    }
+  };
+  return (given) => {
+    const token = given !== null && given.length <= TOKEN_CHARACTERS_MAX && /^[\x21-\x7e]+$/.test(given) ? given : null;
+    for (const [oldest, { ageMs }] of cache) {
+      if (ageMs() < CACHE_MS && cache.size <= CACHE_ENTRIES_MAX) break;
+      cache.delete(oldest);
+    }
+    const entry = cache.get(token) ?? { ageMs: epoxy.runtime.stopwatch(), permissions: lookUp(token) };
+    cache.set(token, entry);
+    return entry.permissions;
+  };
+}
+
+/** @throws EpoxyError forbidden */
+export function checkAccess(permissions: TokenPermissions, scope: Scope, keyOrPrefix: string): void {
+  checkPermission(permissions, scope, Buffer.from(keyOrPrefix).toString("latin1"));
+}
+
+/** Whether the token has this scope for every key that the session's creator could write. */
+export function covers(permissions: TokenPermissions, scope: Scope, { prefixes }: Session): boolean {
+  return prefixes.every((prefix) => hasPermission(permissions, scope, prefix));
+}
+
+/** @throws Refusal if the session exists, and the token may not use or end it */
+export function checkSessionAccess(permissions: TokenPermissions, record: Stored): void {
+  const session = sessionOf(record);
+  if (session !== null && !covers(permissions, "write", session))
+    throw new Refusal(403, "Permission denied: the session was created with a token for other keys, so create one with this token");
+}

@@ -1,0 +1,71 @@
+/** What a request passes before its body is read. */
+import type { FastifyInstance, FastifyRequest } from "fastify";
+import { addGuards } from "../../server/access/guards.ts";
+import { refuseOtherSites } from "../../server/access/hosts.ts";
+import { live } from "../../server/access/live.ts";
+import { checkScope, hasPermission } from "../../server/access/tokens.ts";
+import { forbidCaching } from "../../server/http/base-app.ts";
+import { boundPipelining } from "../../server/http/pipelining.ts";
+import { checkTenancy } from "../rules/bodies.ts";
+import { IN_FLIGHT_MAX } from "../rules/limits.ts";
+import { quote, Refusal } from "../rules/refusal.ts";
+import type { LookUpToken } from "./access.ts";
+import { onEnd, parametersOf, type RouteDeps } from "./request.ts";
+
+/** Whom the gateway serves if the cluster has no tokens. `local` also checks the host name, against DNS rebinding. */
+export type Anonymous = "local" | "anyone" | "nobody";
+
+export function createAuthenticator({ log }: FastifyInstance, lookUp: LookUpToken, anonymous: Anonymous): RouteDeps["authenticate"] {
+  const hosts = { names: [], takesOthers: anonymous === "anyone" };
+  const checkSite = refuseOtherSites({ hosts, tokens: live([]), allowedOrigins: live([]), log: log.child({}, { level: "silent" }) });
+  return async (request, reply) => {
+    const permissions = await lookUp(tokenOf(request));
+    if (permissions === null) throw new Refusal(403, "ACL not found: give one of Epoxy's API tokens in X-Consul-Token");
+    // A cluster without tokens takes any text for an administrator's token.
+    if (!hasPermission(permissions, "admin", "") || (await lookUp(null)) === null) return permissions;
+    if (anonymous === "nobody")
+      throw new Refusal(403, "Permission denied: the cluster has no API tokens. Configure them, or start the gateway with --insecure");
+    try {
+      checkSite(request, reply, request.routeOptions.config);
+    } catch {
+      throw new Refusal(403, "Permission denied: a request from a web page, or for a public host name, needs a cluster with API tokens");
+    }
+    return permissions;
+  };
+}
+
+function tokenOf(request: FastifyRequest): string | null {
+  const { "x-consul-token": header, authorization = "" } = request.headers;
+  return parametersOf(request).get("token") || header?.toString() || (/^Bearer (\S+)$/i.exec(authorization)?.[1] ?? null);
+}
+
+export function guardRequests(app: FastifyInstance, { authenticate, datacenter, queries }: RouteDeps): void {
+  const inFlight = { reads: 0, writes: 0 };
+  addGuards(app, [forbidCaching, boundPipelining()]);
+  app.addHook("onRequest", async (request, reply) => {
+    const { method, headers, url } = request;
+    reply.header("x-content-type-options", "nosniff");
+    if (request.is404)
+      throw new Refusal(501, `Epoxy serves only Consul's KV, session and transaction API, not ${method} ${quote(url.split("?")[0] ?? "")}`);
+    const { scope } = request.routeOptions.config;
+    if (scope === undefined) return;
+    const kind = method === "GET" || method === "HEAD" ? "reads" : "writes";
+    if (inFlight[kind] >= IN_FLIGHT_MAX[kind] + (kind === "reads" ? queries.blocked() : 0))
+      throw new Refusal(429, `This gateway has ${IN_FLIGHT_MAX[kind]} ${kind} in flight: retry later`);
+    inFlight[kind]++;
+    onEnd(reply, () => inFlight[kind]--);
+    // Consul ignores the content type, and Fastify would refuse a malformed one.
+    delete headers["content-type"];
+    request.permissions = await authenticate(request, reply);
+    checkScope(request.permissions, scope);
+    const parameters = parametersOf(request);
+    // Consul's datacenters have separate keys, so ignoring the name would merge key spaces.
+    if ((parameters.get("dc") || datacenter) !== datacenter)
+      throw new Refusal(
+        500,
+        `No path to datacenter: all regions share the keys of ${quote(datacenter)}, so leave dc out or set --datacenter`,
+      );
+    checkTenancy("namespace", parameters.get("ns") || headers["x-consul-namespace"]);
+    checkTenancy("partition", parameters.get("partition") || headers["x-consul-partition"]);
+  });
+}

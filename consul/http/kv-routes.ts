@@ -1,0 +1,132 @@
+/** `/v1/kv/` and `/v1/txn`. */
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { ConsulValue } from "../../input/consul-value.ts";
+import type { TokenPermissions } from "../../server/access/tokens.ts";
+import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
+import { pagesOf } from "../cluster/reaper.ts";
+import { transact } from "../cluster/transact.ts";
+import { parseTransaction } from "../rules/bodies.ts";
+import { checkKey, checkPrefix, sessionIdOf, uint64Of } from "../rules/fields.ts";
+import { keyIndex, prefixIndex } from "../rules/indexes.ts";
+import { VALUE_BYTES_MAX } from "../rules/limits.ts";
+import { keysOf, planTransaction } from "../rules/plans.ts";
+import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
+import { Refusal } from "../rules/refusal.ts";
+import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
+import { checkAccess, checkSessionAccess } from "./access.ts";
+import { bodyOf, jsonOf, parametersOf, type RouteDeps, restOf, sendJson, serveQuery, withQueryHeaders } from "./request.ts";
+
+const VERB_OF_PARAMETER = { cas: "cas", acquire: "lock", release: "unlock" } as const;
+const EMPTY: ConsulValue = { ...NO_ARGUMENTS, lockIndex: 0 };
+
+export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
+  app.get("/v1/kv/*", { config: { scope: "read" } }, (request, reply) => {
+    const parameters = parametersOf(request);
+    return (parameters.has("recurse") || parameters.has("keys") ? getPrefix : getKey)(deps, reply, parameters);
+  });
+  app.put("/v1/kv/*", { config: { scope: "write" }, bodyLimit: VALUE_BYTES_MAX }, async (request, reply) =>
+    sendJson(reply, await put(deps, request)),
+  );
+  app.delete("/v1/kv/*", { config: { scope: "write" } }, async (request, reply) => sendJson(reply, await remove(deps, request)));
+  // The limit leaves room for base64 and for the keys.
+  app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
+    const { errors, pairs } = await execute(deps, request.permissions, parseTransaction(bodyOf(request)));
+    withQueryHeaders(reply, 0);
+    if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors: errors });
+    return sendJson(reply, { Results: pairs.map((KV) => ({ KV })), Errors: null });
+  });
+}
+
+function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
+  const { epoxy, changes } = deps;
+  const [name, isRaw] = [checkKey(restOf(reply.request)), parameters.has("raw")];
+  checkAccess(reply.request.permissions, "read", name);
+  const read = async (mode: ReadMode) => {
+    const tokenBase = await epoxy.tokenBase(changes.readTimeoutMs());
+    const [stored] = (await epoxy.read([name], mode, changes.readTimeoutMs())) as [Stored];
+    const [index, item] = [keyIndex(tokenBase, stored.version), itemOf(stored)];
+    return { index, body: item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)])) };
+  };
+  return serveQuery(deps, reply, { range: { name, isPrefix: false }, variant: `${isRaw}`, read }, isRaw ? "text/plain" : undefined);
+}
+
+function getPrefix(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
+  const [name, keysOnly, separator] = [checkPrefix(restOf(reply.request)), parameters.has("keys"), parameters.get("separator") ?? ""];
+  checkAccess(reply.request.permissions, "read", name);
+  const folderOf = ({ key }: Stored) => {
+    const at = separator === "" ? -1 : key.indexOf(separator, name.length);
+    return at < 0 ? key : key.slice(0, at + separator.length);
+  };
+  const read = async (mode: ReadMode) => {
+    const tokenBase = await deps.epoxy.tokenBase(deps.changes.readTimeoutMs());
+    const entries = await deps.readPrefix(name, mode, keysOnly);
+    const [index, found] = [prefixIndex(tokenBase, name, entries), entries.filter(({ value }) => value !== null)];
+    if (found.length === 0 && !(keysOnly && name === "")) return { index, body: null };
+    const pair = (entry: Stored) => pairOf(entry.key, itemOf(entry) as ConsulValue, keyIndex(tokenBase, entry.version));
+    return { index, body: jsonOf(keysOnly ? [...new Set(found.map(folderOf))] : found.map(pair)) };
+  };
+  return serveQuery(deps, reply, { range: { name, isPrefix: true }, variant: `${keysOnly} ${separator}`, read });
+}
+
+async function put(deps: RouteDeps, request: FastifyRequest): Promise<boolean> {
+  const parameters = parametersOf(request);
+  const condition = atMostOneOf(parameters, ["cas", "acquire", "release"]);
+  const operation: Operation = {
+    verb: condition === undefined ? "set" : VERB_OF_PARAMETER[condition],
+    key: checkKey(restOf(request)),
+    value: bodyOf(request),
+    flags: uint64Of(parameters.get("flags"), "flags"),
+    index: uint64Of(parameters.get("cas"), "cas"),
+    session: sessionIdOf(parameters.get("acquire") ?? parameters.get("release") ?? ""),
+  };
+  const [error] = (await execute(deps, request.permissions, [operation])).errors;
+  // Patroni creates a new session when it sees "invalid session".
+  if (error !== undefined && /^(invalid|missing) session/.test(error.What)) throw new Refusal(500, error.What);
+  return error === undefined;
+}
+
+async function remove(deps: RouteDeps, request: FastifyRequest): Promise<boolean> {
+  const parameters = parametersOf(request);
+  const condition = atMostOneOf(parameters, ["cas", "recurse"]);
+  if (condition === "recurse") return removePrefix(deps, request.permissions, checkPrefix(restOf(request)));
+  const [key, index] = [checkKey(restOf(request)), uint64Of(parameters.get("cas"), "cas")];
+  const verb = condition === "cas" ? "delete-cas" : "delete";
+  return (await execute(deps, request.permissions, [{ ...NO_ARGUMENTS, verb, key, index }])).errors.length === 0;
+}
+
+/** The keys that fit into one transaction are deleted atomically. */
+async function removePrefix(deps: RouteDeps, permissions: TokenPermissions, prefix: string): Promise<boolean> {
+  checkAccess(permissions, "write", prefix);
+  for await (const entries of deps.epoxy.list(prefix, { read: "linearizable", keysOnly: true, tombstones: false, timeoutMs: TIMEOUT_MS })) {
+    const deletes = entries.map(({ key }): Operation => ({ ...NO_ARGUMENTS, verb: "delete", key }));
+    for (const page of pagesOf(deletes)) await execute(deps, permissions, page);
+  }
+  return true;
+}
+
+function atMostOneOf<Name extends string>(parameters: URLSearchParams, names: readonly Name[]): Name | undefined {
+  const given = names.filter((name) => parameters.has(name));
+  if (given.length > 1) throw new Refusal(400, `Conflicting flags: give only one of ${given.join(", ")}`);
+  return given[0];
+}
+
+async function execute({ epoxy }: RouteDeps, permissions: TokenPermissions, operations: readonly Operation[]) {
+  for (const { verb, key } of operations) checkAccess(permissions, READ_VERBS.some((each) => each === verb) ? "read" : "write", key);
+  const tokenBase = await epoxy.tokenBase();
+  const { plan, versions } = await transact(epoxy, keysOf(operations), (view) => {
+    for (const { verb, session } of operations)
+      if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
+    return planTransaction(view, tokenBase, operations);
+  });
+  const pairs = plan.results.flatMap(({ operation: { verb, key }, item, index }) => {
+    if (item === null) return verb === "get-or-empty" ? pairOf(key, EMPTY, 0) : [];
+    const shown = verb.startsWith("get") ? item : { ...item, value: EMPTY.value };
+    return pairOf(key, shown, index ?? keyIndex(tokenBase, versions.get(key) ?? 0));
+  });
+  return { errors: plan.errors, pairs };
+}
+
+function pairOf(Key: string, { value, flags, lockIndex, session }: ConsulValue, index: number): object {
+  const Value = value.length === 0 ? null : Buffer.from(value).toString("base64");
+  return { LockIndex: lockIndex, Key, Flags: flags, Value, Session: session ?? undefined, CreateIndex: index, ModifyIndex: index };
+}

@@ -1,0 +1,89 @@
+/** What all routes of Consul's API share: their dependencies, parameters and responses. */
+import type { FastifyReply, FastifyRequest } from "fastify";
+import { stringify } from "lossless-json";
+import { hasPermission, type TokenPermissions } from "../../server/access/tokens.ts";
+import type { Changes } from "../cluster/changes.ts";
+import type { Epoxy } from "../cluster/epoxy.ts";
+import type { Queries, Query } from "../cluster/queries.ts";
+import type { Sessions } from "../cluster/sessions.ts";
+import type { ReadPrefix } from "../cluster/snapshots.ts";
+import { durationMsOf, uint64Of } from "../rules/fields.ts";
+import { Refusal } from "../rules/refusal.ts";
+
+const WAIT_MS = { usual: 300_000, max: 600_000 };
+
+export type RouteDeps = {
+  readonly epoxy: Epoxy;
+  readonly changes: Changes;
+  readonly queries: Queries;
+  readonly sessions: Sessions;
+  readonly readPrefix: ReadPrefix;
+  /** The names that the gateway reports, as an agent would. */
+  readonly datacenter: string;
+  readonly node: string;
+  /** @throws Refusal */
+  authenticate(request: FastifyRequest, reply: FastifyReply): Promise<TokenPermissions>;
+};
+
+export function parametersOf({ url }: FastifyRequest): URLSearchParams {
+  const at = url.indexOf("?");
+  return new URLSearchParams(at < 0 ? "" : url.slice(at));
+}
+
+/** The decoded part of the path that the route's `*` matches. */
+export function restOf({ params }: FastifyRequest): string {
+  return (params as { readonly "*": string })["*"];
+}
+
+export function bodyOf({ body }: FastifyRequest): Uint8Array {
+  return body instanceof Uint8Array ? body : new Uint8Array();
+}
+
+/** Calls `then` once, when the response is sent or the client has left. A pipelined response does not report the latter itself. */
+export function onEnd({ raw, request: { socket } }: FastifyReply, then: () => void): void {
+  let isEnded = false;
+  const end = () => {
+    socket.off("close", end);
+    if (!isEnded) then();
+    isEnded = true;
+  };
+  if (socket.destroyed) end();
+  else for (const source of [raw, socket.setMaxListeners(0)]) source.once("close", end);
+}
+
+export function jsonOf(value: unknown): Uint8Array {
+  return Buffer.from(stringify(value) ?? "");
+}
+
+export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
+  return reply.type("application/json").send(jsonOf(value));
+}
+
+/** Consul's clients require these headers on every read, including a 404. */
+export function withQueryHeaders(reply: FastifyReply, lastContactMs: number): FastifyReply {
+  // Fastify would write the names in lower case, and shell scripts match them as Consul spells them.
+  reply.raw.setHeader("X-Consul-KnownLeader", "true").setHeader("X-Consul-LastContact", lastContactMs);
+  return reply;
+}
+
+/** Responds with the result of a query, after waiting for a change if the request has an index. */
+export async function serveQuery(deps: RouteDeps, reply: FastifyReply, query: Query, type = "application/json"): Promise<FastifyReply> {
+  const { request } = reply;
+  const parameters = parametersOf(request);
+  const isStale = parameters.has("stale");
+  if (isStale && parameters.has("consistent")) throw new Refusal(400, "Cannot specify ?stale with ?consistent: give one of them");
+  const given = Number(uint64Of(parameters.get("index") || null, "index"));
+  const waitMs = Math.min(durationMsOf(parameters.get("wait") ?? "", "wait time") || WAIT_MS.usual, WAIT_MS.max);
+  const left = new AbortController();
+  onEnd(reply, () => left.abort("closed"));
+  const { index, body } = await deps.queries.run(query, { isStale, index: given, waitMs, signal: left.signal });
+  // The token may have been revoked or narrowed during the wait.
+  if (given !== 0 && !isWithin(request.permissions, await deps.authenticate(request, reply)))
+    throw new Refusal(500, "The token lost permissions while the query was blocked: retry the request");
+  withQueryHeaders(reply, isStale ? deps.changes.ageMs() : 0).raw.setHeader("X-Consul-Index", index);
+  return body === null ? reply.code(404).send() : reply.type(type).send(body);
+}
+
+function isWithin(before: TokenPermissions, now: TokenPermissions): boolean {
+  return before.every(({ prefix = "" }) => hasPermission(now, "read", prefix));
+}

@@ -1,0 +1,24 @@
+/** The routes that Consul's clients call when they start, and those for probes and Prometheus. */
+import type { FastifyInstance } from "fastify";
+import type { Registry } from "prom-client";
+import { checkAccess } from "./access.ts";
+import { type RouteDeps, sendJson } from "./request.ts";
+
+export function addStatusRoutes(app: FastifyInstance, { changes, datacenter, node }: RouteDeps, registry: Registry): void {
+  // Clients take a leader as the sign of a quorum.
+  app.get("/v1/status/leader", ({ host }, reply) => sendJson(reply, changes.isFresh() ? host : ""));
+  app.get("/v1/catalog/datacenters", (_request, reply) => sendJson(reply, [datacenter]));
+  app.get("/v1/agent/self", { config: { scope: "read" } }, ({ socket }, reply) =>
+    sendJson(reply, { Config: { Datacenter: datacenter, NodeName: node }, Member: { Name: node, Addr: socket.localAddress } }),
+  );
+  // These two have the bodies of a server's, so that `epoxy health` can probe a gateway.
+  app.get("/healthz", async () => ({ status: "ok" }));
+  app.get("/readyz", async (_request, reply) => {
+    const error = { message: "the gateway reaches no datacenter that has a quorum: see its log, and epoxy status" };
+    return changes.isFresh() ? { ready: true } : reply.code(503).send({ ready: false, error });
+  });
+  app.get("/metrics", { config: { scope: "read" } }, async ({ permissions }, reply) => {
+    checkAccess(permissions, "read", "");
+    return reply.type(registry.contentType).send(await registry.metrics());
+  });
+}

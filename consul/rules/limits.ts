@@ -1,0 +1,16 @@
+/** The limits of the gateway. */
+
+/** As in Consul. It also applies to the values of a transaction together. */
+export const VALUE_BYTES_MAX = 512 * 1024;
+/** With the prefix of its lock record, a key must fit Epoxy's limit. */
+export const KEY_BYTES_MAX = 1_000;
+/** As in Consul. Each operation needs up to three commands and three checks of an Epoxy transaction. */
+export const OPERATIONS_MAX = 128;
+/** The keys, values and tombstones of one prefix read, and of all prefix reads in flight. */
+export const LIST_BYTES_MAX = { each: 64 * 2 ** 20, all: 256 * 2 ** 20 };
+/** Requests in flight, apart from blocked queries. Each write may hold a body of a megabyte. */
+export const IN_FLIGHT_MAX = { reads: 16_384, writes: 1_024 };
+
+/** The limits that an operator can change. `sessions` counts those of the whole cluster. */
+export type Capacity = { readonly blockedQueries: number; readonly sessions: number };
+export const DEFAULT_CAPACITY: Capacity = { blockedQueries: 10_000, sessions: 10_000 };

@@ -1,0 +1,69 @@
+/** The gateway's records below `.consul/`, and how a stored key appears to a Consul client (spec/CONSUL.md steps 1 and 2). */
+import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue } from "../../input/consul-value.ts";
+
+export const SESSIONS = `${CONSUL_PREFIX}sessions/`;
+export const LOCKS = `${CONSUL_PREFIX}locks/`;
+export const ROOT_FENCE = `${CONSUL_PREFIX}fence`;
+const FENCE_BYTES = 4;
+
+/** A key as Epoxy has it. An absent key has the value null, and the version of its tombstone. */
+export type Stored = { readonly key: string; readonly value: WireBytes | null; readonly version: number; readonly lease?: string };
+
+export type Session = {
+  readonly name: string;
+  readonly node: string;
+  /** As the client wrote it. */
+  readonly ttl: string;
+  readonly behavior: "release" | "delete";
+  readonly delayMs: number;
+  readonly checks: readonly string[];
+  /** The write prefixes of the token that created it, with one character per byte. */
+  readonly prefixes: readonly string[];
+};
+
+/** It outlives the session's record, and says what happens to the key then. `session` is null during the lock-delay. */
+export type Lock = Pick<Session, "behavior" | "delayMs"> & { readonly session: string | null };
+
+/** The fence that all keys with this prefix share (step 8). */
+export function fenceOf(keyOrPrefix: string): string {
+  const bytes = Buffer.from(keyOrPrefix);
+  return bytes.length < FENCE_BYTES ? ROOT_FENCE : `${ROOT_FENCE}/${bytes.toString("hex", 0, FENCE_BYTES)}`;
+}
+
+/** Whether a list of the prefix has this key. It hides the gateway's records, and keys that JSON cannot name. */
+export function isListed(prefix: string, key: WireBytes): key is string {
+  return typeof key === "string" && key.startsWith(CONSUL_PREFIX) === prefix.startsWith(CONSUL_PREFIX);
+}
+
+export function asUuid(hex: string): string {
+  return hex.replace(/^(\w{8})(\w{4})(\w{4})(\w{4})/, "$1-$2-$3-$4-");
+}
+
+/** A key that a native client attached to a lease appears as locked by that lease. */
+export function itemOf({ value, lease }: Stored): ConsulValue | null {
+  if (value === null) return null;
+  const bytes = fromWire(value);
+  const item = decodeConsulValue(bytes) ?? { value: bytes, flags: 0n, lockIndex: 0, session: null };
+  return lease === undefined ? item : { ...item, session: asUuid(lease) };
+}
+
+export function sessionOf(stored: Stored): Session | null {
+  const session = recordOf<Session>(stored);
+  return Array.isArray(session?.prefixes) ? session : null;
+}
+
+export function lockOf(stored: Stored): Lock | null {
+  const lock = recordOf<Lock>(stored);
+  return lock?.session === null || typeof lock?.session === "string" ? lock : null;
+}
+
+/** A native client can write anything here, so a malformed record counts as absent. */
+function recordOf<T extends Session | Lock>({ value }: Stored): T | null {
+  try {
+    const record = typeof value === "string" ? (JSON.parse(value) as T | null) : null;
+    return typeof record?.delayMs === "number" ? record : null;
+  } catch {
+    return null;
+  }
+}
