@@ -22,6 +22,7 @@ export function registerDevCommands(program: Command): void {
       "a region for each datacenter, as in CA,VA,EU: delays messages like the distances between them (list shows the regions)",
     )
     .option("--tls", "use TLS for clients and between datacenters, with certificates made for this machine")
+    .option("--consul", "run a gateway with Consul's API for each datacenter, on P+10i+5 (P+10i+3 with several servers)")
     .option("--no-restart", "do not restart a process that dies")
     .option("--json", "print one line of JSON when the cluster is up, and then one for each event")
     .option("--verbose", "show each step of the start")

@@ -23,6 +23,7 @@ type Options = {
   readonly wan?: string;
   readonly store?: string;
   readonly tls?: boolean;
+  readonly consul?: boolean;
   readonly restart: boolean;
   readonly json?: boolean;
   readonly verbose?: boolean;
@@ -48,7 +49,7 @@ export async function dev(options: Options): Promise<void> {
   let cluster: LocalCluster;
   try {
     cluster = await startCluster(
-      { ...wanted, regions: wan, restart: options.restart, signal, invocation },
+      { ...wanted, regions: wan, restart: options.restart, consul: options.consul === true, signal, invocation },
       {
         onProgress: progress.say,
         // A start that fails reports the last cause itself.

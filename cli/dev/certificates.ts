@@ -24,6 +24,10 @@ export function tlsSettings(folder: string) {
   return { "api-tls-cert": cert, "api-tls-key": key, "peer-tls-cert": cert, "peer-tls-key": key, "peer-tls-ca": caFile(folder) };
 }
 
+export function gatewayTlsArguments(folder: string): string[] {
+  return ["--ca-file", caFile(folder), "--tls-cert", certFile(folder), "--tls-key", keyFile(folder)];
+}
+
 function certFile(folder: string): string {
   return join(folder, "cert.pem");
 }

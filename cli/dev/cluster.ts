@@ -30,6 +30,8 @@ export type Say = Waiting["say"];
 export type ClusterOptions = Wanted & {
   readonly regions?: readonly Region[] | null;
   readonly restart: boolean;
+  /** Runs a Consul gateway for each datacenter. */
+  readonly consul?: boolean;
   /** The datacenters send to the relay ports of their places. The caller must forward what arrives there. */
   readonly relayed?: boolean;
   /** These override the settings of each PostgreSQL. */
@@ -74,7 +76,7 @@ export type LocalCluster = {
   /** The processes of a datacenter, to stop and start each of them. @throws RangeError if there is no such datacenter */
   partsOf(number: number): DatacenterParts;
   readonly temporal: Supervised;
-  /** Stops workers and servers, then Temporal, then the databases. Then deletes the folder if it is temporary, unless `keepFolder` is set. */
+  /** Stops gateways, workers and servers, Temporal and the databases, in that order. `keepFolder` keeps a temporary folder. */
   stop(options?: { readonly keepFolder: boolean }): Promise<void>;
 };
 
@@ -113,7 +115,7 @@ export async function startCluster(options: ClusterOptions, events: ClusterEvent
     options,
     events,
     programs: options.epoxy === undefined ? found : { ...found, epoxy: options.epoxy },
-    layout: layoutOf(state, folder, options.relayed, state.added?.length),
+    layout: layoutOf({ ...state, consul: options.consul }, folder, options.relayed, state.added?.length),
     watchdog: createWatchdog(),
     crashLoops: detectCrashLoops(options.restart ? deathsAtStartMax : 1),
     stopping: new AbortController(),
@@ -151,11 +153,14 @@ async function start(run: Run): Promise<Supervised> {
   const peerUrls = layout.datacenters.map(peerUrl);
   for (const place of layout.datacenters) launch(run, place, run.regions && oneWayMs(run.regions, peerUrls, place.number - 1));
   try {
-    await starting(run, null, run.events.onProgress, (waiting) => bringUp(run.all, layout, run.state.formed, waiting));
+    await starting(run, null, run.events.onProgress, async (waiting) => {
+      await bringUp(run.all, layout, run.state.formed, waiting);
+      save(run, { formed: true });
+      await Promise.all(run.all.map((each) => each.startGateway(waiting)));
+    });
   } catch (error) {
     throw error instanceof CommandError ? withLogs(error, run, invocation) : error;
   }
-  save(run, { formed: true });
   return temporal;
 }
 
@@ -189,10 +194,15 @@ function handleOf(run: Run, temporal: Supervised): LocalCluster {
       starting(run, place.number, say, async (waiting) => {
         await addAll(via, [place], waiting);
         await untilSettled(place, "active", [place.name], waiting);
+        await get(place.number).startGateway(waiting);
       }),
     startDatacenter: (number, untilReady, say) => startDatacenter(run, get(number), untilReady, say),
     killDatacenter: async (number) => find(number)?.kill(),
-    reviveDatacenter: async (number) => find(number)?.revive(waitingFor(1, run.stopping.signal)),
+    async reviveDatacenter(number) {
+      const waiting = waitingFor(1, run.stopping.signal);
+      await find(number)?.revive(waiting);
+      await find(number)?.startGateway(waiting);
+    },
     partsOf: (number) => get(number).parts(),
     temporal,
     stop: (options) => stop(run, options?.keepFolder),
@@ -207,7 +217,7 @@ async function startAnother(
 ): Promise<DatacenterPlace> {
   const { all, layout, options } = run;
   const stores = store === undefined ? {} : { stores: [...storesOf(run.state.stores, all.length), store] };
-  const place = placeOf(all.length + 1, true, { ...run.state, ...stores }, layout.folder, options.relayed);
+  const place = placeOf(all.length + 1, true, { ...run.state, ...stores, consul: options.consul }, layout.folder, options.relayed);
   if (place.workerPort > portMax) throw new CommandError(`${place.name} would need port ${place.workerPort}: use a lower --port`);
   await claimPorts(portsOfDatacenter(place));
   run.stopping.signal.throwIfAborted();
@@ -239,6 +249,7 @@ async function startDatacenter(run: Run, datacenter: Datacenter, untilReady: boo
       await datacenter.revive(waiting);
       await untilResponds(place, waiting);
       if (untilReady) await untilRecovered(place, waiting);
+      await datacenter.startGateway(waiting);
     });
   } catch (error) {
     if (wasStopped && error instanceof CrashLoop) await datacenter.stop();
@@ -248,6 +259,8 @@ async function startDatacenter(run: Run, datacenter: Datacenter, untilReady: boo
 
 async function stop({ stopping, all, temporal, watchdog, layout, options }: Run, keepFolder = false): Promise<void> {
   stopping.abort(new CommandError("the cluster is shutting down"));
+  // A gateway needs a quorum to respond to its blocked queries.
+  await Promise.all(all.map((each) => each.stopGateway()));
   await Promise.all(all.map((each) => each.stopNodes()));
   await temporal?.stop();
   await Promise.all(all.map((each) => each.stopStore()));
@@ -262,7 +275,8 @@ function launch(run: Run, place: DatacenterPlace, wan: Record<string, number> | 
   const watch = (kind: ProcessKind) => watching(run, place.number, kind);
   const store = { postgresSettings: run.options.postgresSettings, externalStore: run.options.externalStore?.(place) };
   const { peerSecret } = run.options;
-  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, peerSecret, watch, ...store });
+  const places = () => run.all.map((each) => each.place);
+  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, peerSecret, places, watch, ...store });
   run.all.push(datacenter);
   return datacenter;
 }

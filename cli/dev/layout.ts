@@ -24,6 +24,8 @@ export type DatacenterPlace = {
   readonly servers: readonly ServerPlace[];
   /** The port of its worker's metrics. */
   readonly workerPort: number;
+  /** The port of its Consul gateway. null: it has none. */
+  readonly consulPort: number | null;
 };
 export type Layout = {
   readonly folder: string;
@@ -40,6 +42,8 @@ export type Size = {
   /** The store of each datacenter, in order. The last one also applies to all later datacenters. Default: Redis. */
   readonly stores?: readonly StoreKind[];
 };
+/** Gateways keep no state, so the folder does not remember `consul`. */
+type Plan = Size & { readonly consul?: boolean | undefined };
 
 export const host = "127.0.0.1";
 export const limits = { datacenters: 9, learners: 20, servers: 3 } as const;
@@ -47,14 +51,14 @@ export const defaultPort = 7_100;
 const portsPerDatacenter = 10;
 
 /** Voters come first, then learners, then the `added` voters of `epoxy dev add`. */
-export function layoutOf(size: Size, folder: string, relayed = false, added = 0): Layout {
+export function layoutOf(size: Plan, folder: string, relayed = false, added = 0): Layout {
   const initial = size.datacenters + size.learners;
   const numbers = Array.from({ length: initial + added }, (_, index) => index + 1);
   const datacenters = numbers.map((number) => placeOf(number, number <= size.datacenters || number > initial, size, folder, relayed));
   return { folder, datacenters, temporalPort: size.port + 1, uiPort: size.port + 2 };
 }
 
-export function placeOf(number: number, voter: boolean, size: Size, folder: string, relayed = false): DatacenterPlace {
+export function placeOf(number: number, voter: boolean, size: Plan, folder: string, relayed = false): DatacenterPlace {
   const base = size.port + portsPerDatacenter * number;
   const balancerPort = size.servers > 1 && !relayed ? base + 1 : null;
   const servers = Array.from({ length: size.servers }, (_, index): ServerPlace => {
@@ -66,6 +70,8 @@ export function placeOf(number: number, voter: boolean, size: Size, folder: stri
     return { ...ports, relayPort: relayed && k === 1 ? base + 3 : null };
   });
   const [storePort, workerPort] = [base + 2, base + 9];
+  // A second server has offset 5. Offset 3 is then free without a relay, and offset 4 with one.
+  const consulOffset = size.servers === 1 ? 5 : relayed ? 4 : 3;
   const tlsFolder = size.tls === true ? join(folder, "tls") : null;
   return {
     number,
@@ -78,6 +84,7 @@ export function placeOf(number: number, voter: boolean, size: Size, folder: stri
     balancerPort,
     servers,
     workerPort,
+    consulPort: size.consul === true ? base + consulOffset : null,
   };
 }
 
@@ -88,6 +95,9 @@ export function apiUrl(place: DatacenterPlace, server = 0): string {
 export function peerUrl(place: DatacenterPlace): string {
   const { balancerPort, servers } = place;
   return `${schemeOf(place)}://${host}:${balancerPort ?? servers[0]?.relayPort ?? servers[0]?.peerPort}`;
+}
+export function consulUrl(place: DatacenterPlace): string {
+  return `${schemeOf(place)}://${host}:${place.consulPort}`;
 }
 function schemeOf({ tlsFolder }: DatacenterPlace): string {
   return tlsFolder === null ? "http" : "https";
@@ -120,6 +130,7 @@ export function portsOfDatacenter(place: DatacenterPlace): Map<number, string> {
     [place.workerPort, `${place.name}'s worker`],
   ]);
   if (place.balancerPort !== null) ports.set(place.balancerPort, `${place.name}'s peer API`);
+  if (place.consulPort !== null) ports.set(place.consulPort, `${place.name}'s Consul gateway`);
   for (const server of place.servers) {
     ports.set(server.apiPort, `${place.name}'s client API`);
     ports.set(server.peerPort, `${place.name}'s peer API`);

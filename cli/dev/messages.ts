@@ -18,15 +18,19 @@ export function banner({ view, port, folder, isTemporary, regions }: Running, { 
   const members = view.datacenters.filter(({ status }) => status === "active");
   const [first = view.datacenters[0], last = first] = [members[0], members.at(-1)];
   const trust = view.ca === undefined ? "" : `NODE_EXTRA_CA_CERTS=${shellWord(view.ca)} `;
-  const rows = view.datacenters.map(({ id, name, status, api, store }, index) => [
+  const rows = view.datacenters.map(({ id, name, status, api, consul, store }, index) => [
     id,
     name,
     ...(regions === null ? [] : [regions[index] ?? ""]),
     status,
     api,
+    ...(consul === undefined ? [] : [consul]),
     store,
   ]);
   const storeHeading = view.datacenters.every(({ redis }) => redis !== undefined) ? "redis" : "store";
+  const gateway = first?.consul;
+  const consulHeading = gateway === undefined ? [] : ["consul"];
+  const consulTrust = view.ca === undefined ? "" : ` CONSUL_CACERT=${shellWord(view.ca)}`;
   const isSlow = epoxy === "npx epoxy";
   return [
     `Console: ${view.console}`,
@@ -37,8 +41,9 @@ export function banner({ view, port, folder, isTemporary, regions }: Running, { 
     ...(isSlow ? [`npx is slow to start. An alias is faster: alias epoxy=${shellWord(directCommand)}`] : []),
     "",
     // Aligned and with headings in a pipe too. Programs use --json.
-    table(["id", "name", ...(regions === null ? [] : ["region"]), "status", "api", storeHeading], rows, true),
+    table(["id", "name", ...(regions === null ? [] : ["region"]), "status", "api", ...consulHeading, storeHeading], rows, true),
     "",
+    ...(gateway === undefined ? [] : [`Consul clients: export CONSUL_HTTP_ADDR=${gateway}${consulTrust}`]),
     `Temporal UI:    ${view.temporal.ui}`,
     `Data and logs:  ${folder}${isTemporary ? " (deleted on exit)" : ""}`,
     `Test a failure: ${controlCommand(epoxy, `stop ${last?.name}`, port)}`,
@@ -53,11 +58,12 @@ export function controlCommand(epoxy: string, words: string, port: number): stri
 
 /** What an operation did, and what that means for writes. */
 export function outcomeText(kind: Operation["kind"], { datacenter, voters }: Outcome): string {
-  const { name, api, region, redis } = datacenter;
+  const { name, api, region, redis, consul } = datacenter;
+  const at = consul === undefined ? api : `${api}, with a Consul gateway at ${consul}`;
   const what = {
-    add: `Added ${name}${region === undefined ? "" : ` in ${region}`}${redis === undefined ? " with PostgreSQL" : ""} as a voter, at ${api}.`,
+    add: `Added ${name}${region === undefined ? "" : ` in ${region}`}${redis === undefined ? " with PostgreSQL" : ""} as a voter, at ${at}.`,
     stop: `Stopped ${name}. Its data is kept.`,
-    start: `Started ${name}, at ${api}.`,
+    start: `Started ${name}, at ${at}.`,
   };
   return `${what[kind]} ${voters.running} of ${voters.total} ${voters.total === 1 ? "voter is" : "voters are"} running${consequence(voters)}.`;
 }

@@ -131,8 +131,8 @@ async function stop(cluster: Cluster, name: string): Promise<Datacenter> {
 async function start(cluster: Cluster, members: readonly Member[], name: string, say: Say): Promise<Datacenter> {
   const datacenter = find(cluster, name);
   const { place } = datacenter;
-  const { server, worker, store } = datacenter.pids();
-  if (store !== null && worker.length > 0 && server.length === place.servers.length)
+  const { server, worker, store, consul } = datacenter.pids();
+  if (store !== null && consul !== null && worker.length > 0 && server.length === place.servers.length)
     throw new OperationError("alreadyRunning", `${place.name} is already running`);
   // Without a quorum it cannot become ready, and the user must be able to go on and start the next one.
   const { running, quorum, down } = votersOf(cluster, members);

@@ -3,7 +3,7 @@ import { RequestError } from "../../epoxy-client/src/errors.ts";
 import { caFile } from "./certificates.ts";
 import type { Datacenter } from "./datacenter.ts";
 import { clientOf } from "./join.ts";
-import { apiUrl, type DatacenterPlace, host, type Layout, peerUrl, storeUrl } from "./layout.ts";
+import { apiUrl, consulUrl, type DatacenterPlace, host, type Layout, peerUrl, storeUrl } from "./layout.ts";
 import { namespace } from "./processes.ts";
 
 export type DatacenterView = {
@@ -16,12 +16,15 @@ export type DatacenterView = {
   readonly store: string;
   /** The same as `store`. Absent with PostgreSQL. */
   readonly redis?: string;
+  /** With --consul: the URL of its Consul gateway. */
+  readonly consul?: string;
   readonly pids: {
     readonly server: readonly number[];
     readonly worker: readonly number[];
     readonly store: number | null;
     /** The same as `store`. Absent with PostgreSQL. */
     readonly redis?: number | null;
+    readonly consul?: number | null;
   };
 };
 export type ClusterView = {
@@ -41,7 +44,8 @@ export async function describe(layout: Layout, all: readonly Datacenter[], tempo
 
 export async function describeDatacenter({ place, pids, isStopped }: Datacenter): Promise<DatacenterView> {
   const { id, status } = isStopped() ? { id: place.number, status: "stopped" } : await identityOf(place);
-  const view = { id, name: place.name, status, api: apiUrl(place), peer: peerUrl(place), store: storeUrl(place), pids: pids() };
+  const gateway = place.consulPort === null ? {} : { consul: consulUrl(place) };
+  const view = { id, name: place.name, status, api: apiUrl(place), peer: peerUrl(place), store: storeUrl(place), ...gateway, pids: pids() };
   return place.store === "redis" ? { ...view, redis: view.store, pids: { ...view.pids, redis: view.pids.store } } : view;
 }
 

@@ -35,6 +35,18 @@ describe("ports", () => {
     );
   });
 
+  test("include one for a Consul gateway that nothing else uses", () => {
+    const gateways = [false, true].flatMap((relayed) =>
+      [1, 2, 3].map((servers) => {
+        const size = { datacenters: 1, learners: 0, servers, port: 7_100 };
+        const layout = layoutOf({ ...size, consul: true }, "folder", relayed);
+        assert.equal(portsOf(layout).size, portsOf(layoutOf(size, "folder", relayed)).size + 1);
+        return layout.datacenters[0]?.consulPort;
+      }),
+    );
+    assert.deepEqual(gateways, [7_115, 7_113, 7_113, 7_115, 7_114, 7_114]);
+  });
+
   test("include a relay port only for the server that peers connect to", () => {
     const [, second] = layoutOf({ datacenters: 3, learners: 1, servers: 2, port: 7_100 }, "folder", true).datacenters;
     assert.deepEqual(
