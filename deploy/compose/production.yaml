@@ -70,6 +70,35 @@ services:
     depends_on: { chown: { condition: service_completed_successfully } }
     stop_grace_period: 1m
 
+  # Consul's API. It fails over to other datacenters, so it does not depend on the service `epoxy`.
+  consul-gateway:
+    <<: *hardened
+    profiles: [consul]
+    image: ${IMAGE:-}
+    # If the API requires client certificates, so does the gateway.
+    command: >-
+      consul-gateway --listen 0.0.0.0:8501 --tls-cert /etc/epoxy/secrets/tls.crt --tls-key /etc/epoxy/secrets/tls.key
+      ${EPOXY_API_TLS_CA:+--tls-ca} ${EPOXY_API_TLS_CA:-} ${CONSUL_GATEWAY_OPTIONS:-}
+    env_file: .env
+    environment:
+      EPOXY_API: ${EPOXY_API_URL:-},${CONSUL_GATEWAY_FAILOVER:-}
+      EPOXY_TOKEN_FILE: /etc/epoxy/secrets/write-token
+      EPOXY_CA_FILE: /etc/epoxy/secrets/ca.crt
+      EPOXY_CERT_FILE: /etc/epoxy/secrets/tls.crt
+      EPOXY_KEY_FILE: /etc/epoxy/secrets/tls.key
+    volumes:
+      - { type: bind, source: ./secrets, target: /etc/epoxy/secrets, read_only: true, bind: { create_host_path: false } }
+    ports:
+      - ${LISTEN_ADDRESS:-0.0.0.0}:8501:8501
+    ulimits: { nofile: 65536 } # each blocked query holds a connection
+    # Only liveness, so that `docker compose up --wait` returns before the cluster is formed.
+    healthcheck:
+      test: [CMD, epoxy, health, --live, --api, "https://127.0.0.1:8501"]
+      interval: 10s
+      timeout: 10s
+      start_period: 2m
+    stop_grace_period: 15s
+
   # Temporal's development server. It has no authentication, so only its UI is published, on loopback.
   temporal:
     <<: *hardened

@@ -29,7 +29,7 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The address of all three ports. "::" accepts IPv6 and IPv4, and is needed where pods have IPv6 as their first or only family.
+# The address of all ports. "::" accepts IPv6 and IPv4, and is needed where pods have IPv6 as their first or only family.
 listenAddress: 0.0.0.0
 logLevel: info
 # After SIGTERM the server fails /readyz but keeps serving for this long, so that Services and load balancers stop sending requests first.
@@ -81,10 +81,24 @@ peerService:
   annotations: {}
   spec: {}
 
+# A Deployment of `epoxy consul-gateway`, and its Service on port 8501. It uses write-token and the certificate of the Secret.
+consulGateway:
+  enabled: false
+  replicas: 2
+  # More flags, such as --datacenter=global or --max-sessions=20000.
+  extraArgs: []
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 2Gi }
+  service:
+    type: ClusterIP
+    annotations: {}
+    spec: {}
+
 # Each list is the `from` of an ingress rule. An empty list admits every source to that port. All other ports are closed.
 networkPolicy:
   enabled: true
-  clients: [] # port 7110, which Prometheus and `epoxy status` in other datacenters also use
+  clients: [] # port 7110, which Prometheus and `epoxy status` in other datacenters also use, and the Consul gateway's port 8501
   peers: [] # port 7111
   monitoring: [] # port 7119; these sources are also added to a nonempty `clients`
 

@@ -8,6 +8,7 @@ import { before, describe, test } from "node:test";
 import { parse } from "yaml";
 import { unknownVariables } from "../../../input/unknown-variables.ts";
 import { textOf } from "../../support/doc-blocks.ts";
+import { assertGatewayServes } from "../gateway-process.ts";
 import { chart, datacenters, helm, type Manifest, noHelm, render, required } from "./helm.ts";
 import { kinds, schemaErrors } from "./schema.ts";
 
@@ -41,11 +42,22 @@ const valueSets = {
     podDisruptionBudget: { enabled: false },
     podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
   },
-  restore: { restoreMode: true, backup: { existingClaim: "backups" } },
+  restore: { restoreMode: true, consulGateway: { enabled: true }, backup: { existingClaim: "backups" } },
   single: { datacenters: [datacenters[1]] },
   ipv6: {
     listenAddress: "::",
     datacenters: datacenters.map(({ name }, i) => ({ name, peerUrl: `https://[fd00::${i}]:7111`, apiUrl: `https://[fd00::${i}]:7110` })),
+    serviceMonitor: { enabled: true },
+  },
+  consul: { consulGateway: { enabled: true } },
+  restrictedConsul: {
+    consulGateway: {
+      enabled: true,
+      extraArgs: ["--max-sessions", "20000"],
+      service: { type: "LoadBalancer", annotations: { internal: "true" }, spec: { loadBalancerSourceRanges: ["10.0.0.0/8"] } },
+    },
+    requireClientCertificates: true,
+    networkPolicy: { clients: from("10.1.0.0/16"), monitoring: from("10.3.0.0/16") },
     serviceMonitor: { enabled: true },
   },
   formed: { initJob: { enabled: false }, podDisruptionBudget: { maxUnavailable: 1 } },
@@ -61,6 +73,7 @@ const podsOf = (manifests: readonly Manifest[]) => manifests.flatMap((manifest) 
 const containersOf = ({ spec }: Manifest): Manifest[] => [...(spec.initContainers ?? []), ...spec.containers];
 const datacenterOf = (manifests: readonly Manifest[]) => containersOf(first(manifests, "StatefulSet").spec.template);
 const epoxyOf = (manifests: readonly Manifest[]) => datacenterOf(manifests).find(({ name }) => name === "epoxy") as Manifest;
+const isOfGateway = ({ metadata }: Manifest) => metadata.name === "epoxy-consul";
 const envOf = ({ env }: Manifest) => Object.fromEntries(env.map(({ name, value }: Manifest) => [name, value]));
 
 describe("the chart", { skip: noHelm }, () => {
@@ -97,8 +110,38 @@ describe("the chart", { skip: noHelm }, () => {
   test("the init Job can be turned off", () => assert.deepEqual(ofKind(rendered.formed, "Job"), []));
 
   test("the values of an older chart, as --reuse-values passes them, render the same", async () => {
-    assert.deepEqual(await render({ initJob: null, listenAddress: null }), rendered.defaults);
+    assert.deepEqual(await render({ initJob: null, listenAddress: null, consulGateway: null }), rendered.defaults);
+    const consulGateway = { enabled: true, replicas: null, extraArgs: null, resources: null, service: null };
+    assert.deepEqual(await render({ consulGateway }), rendered.consul);
   });
+
+  test("the Consul gateway is off by default and in restore mode, and changes no other object", () => {
+    assert.deepEqual([...rendered.defaults, ...rendered.restore].filter(isOfGateway), []);
+    assert.deepEqual(
+      rendered.consul.filter((each) => !isOfGateway(each)),
+      rendered.defaults,
+    );
+  });
+
+  test("the Consul gateway has its own Service, policy and monitor, and may reach the API", () => {
+    const own = rendered.restrictedConsul.filter(isOfGateway);
+    const [pod, service, policy] = [first(own, "Deployment").spec.template, first(own, "Service"), first(own, "NetworkPolicy").spec];
+    const selected = (selector: object, among: Manifest[]) => among.filter(({ metadata }) => matches(selector, metadata.labels));
+    for (const selector of [service.spec.selector, policy.podSelector.matchLabels])
+      assert.deepEqual(selected(selector, podsOf(rendered.restrictedConsul)), [pod]);
+    assert.deepEqual(selected(first(own, "ServiceMonitor").spec.selector.matchLabels, rendered.restrictedConsul), [service]);
+    assert.deepEqual(policy.ingress[0].from, [...from("10.1.0.0/16"), ...from("10.3.0.0/16")]);
+    const datacenter = ofKind(rendered.restrictedConsul, "NetworkPolicy").find((each) => !isOfGateway(each));
+    assert.ok(matches(datacenter?.spec.ingress[0].from[0].podSelector.matchLabels, pod.metadata.labels));
+  });
+
+  for (const name of ["consul", "restrictedConsul"] as const) {
+    test(`the Consul gateway prefers its own datacenter, and serves with the values "${name}"`, (t) => {
+      const [container] = first(rendered[name], "Deployment").spec.template.spec.containers;
+      assert.equal(envOf(container).EPOXY_API, [1, 0, 2].map((index) => datacenters[index]?.apiUrl).join(","));
+      return assertGatewayServes(t, { args: container.args, env: envOf(container), isMutual: name === "restrictedConsul" });
+    });
+  }
 
   test("listens on IPv4 or on both families, and takes addresses in brackets", () => {
     const listenersOf = (manifests: readonly Manifest[]) =>
@@ -219,7 +262,7 @@ describe("the chart", { skip: noHelm }, () => {
   });
 
   test("the longest release name gives valid names", async () => {
-    for (const { kind, metadata } of await render(valueSets.everything, `1.${"x".repeat(51)}`)) {
+    for (const { kind, metadata } of await render({ ...valueSets.everything, ...valueSets.consul }, `1.${"x".repeat(51)}`)) {
       assert.match(metadata.name, /^[a-z][a-z0-9-]*[a-z0-9]$/);
       // Kubernetes appends 11 characters to these names.
       assert.ok(metadata.name.length <= (["CronJob", "StatefulSet"].includes(kind) ? 52 : 63), metadata.name);

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PrometheusRule, ServiceMonitor } from "@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1";
-import { StatefulSet } from "kubernetes-models/apps/v1";
+import { Deployment, StatefulSet } from "kubernetes-models/apps/v1";
 import { CronJob, Job } from "kubernetes-models/batch/v1";
 import { NetworkPolicy } from "kubernetes-models/networking.k8s.io/v1";
 import { PodDisruptionBudget } from "kubernetes-models/policy/v1";
@@ -12,7 +12,19 @@ import { ConfigMap, Pod, Service } from "kubernetes-models/v1";
 import { repository } from "../../support/doc-blocks.ts";
 import type { Manifest } from "./helm.ts";
 
-const models = { ConfigMap, CronJob, Job, NetworkPolicy, Pod, PodDisruptionBudget, PrometheusRule, Service, ServiceMonitor, StatefulSet };
+const models = {
+  ConfigMap,
+  CronJob,
+  Deployment,
+  Job,
+  NetworkPolicy,
+  Pod,
+  PodDisruptionBudget,
+  PrometheusRule,
+  Service,
+  ServiceMonitor,
+  StatefulSet,
+};
 export const kinds = Object.keys(models);
 
 export function schemaErrors(manifests: readonly Manifest[]): string[] {

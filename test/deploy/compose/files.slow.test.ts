@@ -7,9 +7,12 @@ import { dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 import { findCompose } from "../../../scripts/tools.mjs";
 import { repository } from "../../support/doc-blocks.ts";
+import { assertGatewayServes } from "../gateway-process.ts";
 
 type Service = {
   readonly image: string;
+  readonly command?: readonly string[];
+  readonly healthcheck?: { readonly test: readonly string[] };
   readonly user?: string;
   readonly read_only?: boolean;
   readonly cap_drop?: readonly string[];
@@ -74,7 +77,7 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
   });
 
   test("production.yaml runs without privileges, and mounts files that exist", () => {
-    const services = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "temporal" });
+    const services = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "temporal,consul" });
     for (const [name, { user, read_only, cap_drop, volumes = [] }] of Object.entries(services)) {
       assert.deepEqual([user, read_only, cap_drop], [name === "chown" ? "0:0" : "10001:10001", true, ["ALL"]], name);
       for (const { type, source } of volumes) assert.ok(type !== "bind" || source.endsWith("/secrets") || existsSync(source), source);
@@ -85,6 +88,20 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
     const { epoxy } = servicesOf("compose/production.yaml", { ...required, EPOXY_CLUSTER: "restored", EPOXY_BOOTSTRAP: "true" });
     assert.deepEqual([epoxy?.environment?.["EPOXY_CLUSTER"], epoxy?.environment?.["EPOXY_BOOTSTRAP"]], ["restored", "false"]);
   });
+
+  for (const isMutual of [false, true]) {
+    test(`the profile consul runs a Consul gateway ${isMutual ? "with failover and client certificates" : "without more variables"}`, (t) => {
+      const more = {
+        EPOXY_API_TLS_CA: "/etc/epoxy/secrets/ca.crt",
+        CONSUL_GATEWAY_FAILOVER: "https://10.2.0.1:7110,https://10.3.0.1:7110",
+        CONSUL_GATEWAY_OPTIONS: "--max-sessions 20000",
+      };
+      const services = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "consul", ...(isMutual ? more : {}) });
+      const { command: args = [], environment: env = {}, healthcheck } = services["consul-gateway"] as Service;
+      assert.equal(env["EPOXY_API"], `${required.EPOXY_API_URL},${isMutual ? more.CONSUL_GATEWAY_FAILOVER : ""}`);
+      return assertGatewayServes(t, { args, env, isMutual, healthCheck: healthcheck?.test.slice(2) ?? [] });
+    });
+  }
 
   test("both files use the same images of Valkey and Temporal", () => {
     const laptop = servicesOf("compose/laptop.yaml");

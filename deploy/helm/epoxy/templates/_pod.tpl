@@ -40,6 +40,10 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{/* The credentials of the `epoxy` commands that are clients of the API. */}}
 {{- define "epoxy.clientEnv" -}}
 - { name: EPOXY_TOKEN_FILE, value: /etc/epoxy/secret/admin-token }
+{{ include "epoxy.clientTlsEnv" . }}
+{{- end }}
+
+{{- define "epoxy.clientTlsEnv" -}}
 - { name: EPOXY_CA_FILE, value: /etc/epoxy/secret/ca.crt }
 {{- if .Values.requireClientCertificates }}
 - { name: EPOXY_CERT_FILE, value: /etc/epoxy/secret/tls.crt }

@@ -1,5 +1,4 @@
 {{- if .Values.serviceMonitor.enabled -}}
-{{- $secret := quote .Values.existingSecret -}}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
@@ -14,18 +13,7 @@ spec:
   endpoints:
     {{- range $role := list "server" "worker" }}
     - port: {{ $role }}
-      scheme: https
-      interval: {{ $.Values.serviceMonitor.interval }}
-      authorization:
-        credentials: { name: {{ $secret }}, key: read-token }
-      tlsConfig:
-        # Prometheus connects to the pod's address, which is not in the certificate.
-        serverName: {{ (urlParse (include "epoxy.self" $ | fromJson).apiUrl).hostname | quote }}
-        ca: { secret: { name: {{ $secret }}, key: ca.crt } }
-        {{- if $.Values.requireClientCertificates }}
-        cert: { secret: { name: {{ $secret }}, key: tls.crt } }
-        keySecret: { name: {{ $secret }}, key: tls.key }
-        {{- end }}
+      {{- include "epoxy.scrape" $ | nindent 6 }}
       # The alert rules and the dashboard select by these labels. A pod's address would change at every restart.
       relabelings:
         - { action: replace, targetLabel: job, replacement: epoxy }
