@@ -24,7 +24,9 @@ export function describeHeader({ flags, session }: ConsulValue | ConsulHeader): 
 }
 
 export function isConsulRecord(key: EntryBytes): boolean {
-  return (typeof key === "string" ? key : atob(key.base64.slice(0, 4 * CONSUL_PREFIX.length))).startsWith(CONSUL_PREFIX);
+  const start = typeof key === "string" ? key : atob(key.base64.slice(0, 4 * CONSUL_PREFIX.length));
+  // Other keys below the prefix are a user's own.
+  return ["sessions/", "locks/", "fence"].some((name) => start.startsWith(CONSUL_PREFIX + name));
 }
 
 export type CopyFilter = {
