@@ -2,10 +2,8 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { restoreInto } from "../support/restore.ts";
-import { createMemoryCluster, until } from "../support/virtual-cluster.ts";
-import { virtualServer } from "../support/virtual-servers.ts";
-import { consulCluster, nowMs, op, sleep, virtualGateway } from "./virtual-gateways.ts";
+import { until } from "../support/virtual-cluster.ts";
+import { consulCluster, nowMs, op, restoredGateway, sleep } from "./virtual-gateways.ts";
 
 test("plain values are shared with native clients, and flags have 64 bits", async (t) => {
   const { gatewayAt, native } = await consulCluster(t);
@@ -139,12 +137,7 @@ test("CONSUL 5: a restore keeps flags and locks, and no earlier index matches", 
   await old.put("later", "before the restore");
   const { index } = await old.get("later");
 
-  const restored = await createMemoryCluster({ datacenters: 1 });
-  t.after(() => restored.stop());
-  await restoreInto(restored, { name: "backup", read: () => Readable.from([bytes]) });
-  await restored.begin();
-  const { replica, store } = restored.process(1);
-  const gateway = await virtualGateway(t, { endpoints: [(await virtualServer(t, { replica, store })).url] });
+  const gateway = await restoredGateway(t, { name: "backup", read: () => Readable.from([bytes]) });
   await gateway.put("later", "after the restore");
   assert.equal(await gateway.put(`later?cas=${index}`), false);
   assert.equal((await gateway.pair("lock")).Session, session);

@@ -60,7 +60,7 @@ test("CONSUL 8: a busy list and writes fail over from a partitioned datacenter",
   const { index } = await gateway.get("jobs/a");
   assert.equal(await gateway.put(`jobs/a?cas=${index}`, "next"), true);
   gateway.before(/linearizable.*tombstones/, () => gateway.put("jobs/b"));
-  assert.deepEqual((await gateway.get("jobs/?keys")).json, ["jobs/a", "jobs/b"]);
+  assert.deepEqual((await Promise.race([gateway.get("jobs/?keys"), sleep(1_000)]))?.json, ["jobs/a", "jobs/b"]);
 });
 
 test("CONSUL 6: the index of a prefix grows with each write and delete, equally in all datacenters", async (t) => {

@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { pino } from "pino";
 import { buildGateway } from "../../consul/gateway.ts";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
+import { restoreInto } from "../support/restore.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { until } from "../support/virtual-cluster.ts";
+import { createMemoryCluster, until } from "../support/virtual-cluster.ts";
 import { listen, virtualNetwork } from "../support/virtual-network.ts";
-import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 
 export const { sleep, monotonicMs: nowMs } = virtualClock;
 
@@ -17,6 +18,15 @@ export async function consulCluster(t, deps = {}, token = null) {
   const datacenters = await virtualDatacenters(t, deps);
   const gatewayAt = (numbers, options = {}) => virtualGateway(t, { endpoints: [numbers].flat().map(datacenters.urlOf), token }, options);
   return { ...datacenters, gatewayAt, native: virtualClient(t, { endpoints: [datacenters.urlOf(2)], token }) };
+}
+
+export async function restoredGateway(t, backup) {
+  const cluster = await createMemoryCluster({ datacenters: 1 });
+  t.after(() => cluster.stop());
+  await restoreInto(cluster, backup);
+  await cluster.begin();
+  const { replica, store } = cluster.process(1);
+  return virtualGateway(t, { endpoints: [(await virtualServer(t, { replica, store })).url] });
 }
 
 export async function virtualGateway(t, client, options = {}) {
