@@ -10,7 +10,7 @@ import { setup } from "./setup.mjs";
 import { needsPostgres, planStages, selectFiles } from "./test/plan.mjs";
 import { endGroupsOnSignals, runGroup } from "./test/process-group.mjs";
 import { runStage } from "./test/stage.mjs";
-import { findCompose, findHelm, findPatroni, findPgBouncer } from "./tools.mjs";
+import { findCompose, findConsulClient, findHelm, findPatroni, findPgBouncer, findPyConsul } from "./tools.mjs";
 
 /** @param {string} name */
 const bin = (name) => join(root, "node_modules", ".bin", name);
@@ -54,9 +54,16 @@ for (const stage of planStages(files)) {
 }
 
 const missingPrograms = () =>
-  Object.entries({ pgbouncer: findPgBouncer(), patroni: findPatroni(), helm: findHelm(), "docker-compose": findCompose() }).flatMap(
-    ([name, path]) => (path === null ? name : []),
-  );
+  Object.entries({
+    pgbouncer: findPgBouncer(),
+    patroni: findPatroni(),
+    helm: findHelm(),
+    "docker-compose": findCompose(),
+    "py-consul": findPyConsul(),
+    consul: findConsulClient("consul"),
+    tofu: findConsulClient("tofu"),
+    traefik: findConsulClient("traefik"),
+  }).flatMap(([name, path]) => (path === null ? name : []));
 const missing = slow && total.skipped > 0 ? [...missingTestTools(), ...missingPrograms()] : [];
 if (missing.length > 0) console.log(`Tests that need ${missing.join(", ")} are skipped. To install them: npm run setup -- --test-tools`);
 console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);

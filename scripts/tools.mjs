@@ -199,6 +199,22 @@ export function findPatroni() {
   return onPath("patroni", join(postgresCacheFolder(), "bin"));
 }
 
+/** The Python of Patroni's virtual environment, or null if that lacks py-consul. */
+export function findPyConsul() {
+  const patroni = findPatroni();
+  const python = patroni === null ? null : join(dirname(realpathSync(patroni)), "python");
+  return python !== null && outputOf(python, "-I", "-c", "import consul") !== null ? python : null;
+}
+
+/**
+ * A client of Consul's API that the set-up has installed, or null. PATH is ignored, because the tests rely on the pinned versions.
+ *
+ * @param {"consul" | "tofu" | "traefik"} name
+ */
+export function findConsulClient(name) {
+  return onPath(name, cacheBin());
+}
+
 /** @param {string} folder */
 function namesIn(folder) {
   try {

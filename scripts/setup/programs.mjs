@@ -2,8 +2,10 @@
 import { join } from "node:path";
 import {
   composeCandidates,
+  findConsulClient,
   findPatroni,
   findPgBouncer,
+  findPyConsul,
   helmCandidates,
   isComposeSupported,
   isHelmSupported,
@@ -117,7 +119,7 @@ export const pgBouncer = {
 };
 
 /**
- * Only tests need it. With its built-in Raft, it needs no etcd.
+ * Only tests need it. With its built-in Raft, it needs no etcd. A cached copy without py-consul is replaced.
  *
  * @type {Program}
  */
@@ -126,10 +128,10 @@ export const patroni = {
   files: ["patroni"],
   wanted: "4",
   how: "The set-up installs it from PyPI, with python3 and its module venv (python3-venv on Debian).",
-  candidates: () => [findPatroni()].filter((path) => path !== null),
+  candidates: () => [findPyConsul() === null ? null : findPatroni()].filter((path) => path !== null),
   isSupported: () => true,
   archive: null,
-  pypi: ["patroni[raft,psycopg3]==4.1.5"],
+  pypi: ["patroni[raft,consul,psycopg3]==4.1.5", "py-consul==1.8.0"],
   cache: postgresCacheFolder,
 };
 
@@ -167,6 +169,34 @@ export const compose = {
   conda: "docker-compose=5",
   brew: "docker-compose",
 };
+
+/** Only the tests of the Consul gateway need them. */
+export const consulClients = [
+  consulClient("Consul", "consul", "consul", "1.7.3"),
+  consulClient("OpenTofu", "tofu", "opentofu", "1.11"),
+  consulClient("Traefik", "traefik", "traefik", "3.7"),
+];
+
+/**
+ * @param {string} title
+ * @param {Parameters<typeof findConsulClient>[0]} file
+ * @param {string} conda
+ * @param {string} version
+ * @returns {Program}
+ */
+function consulClient(title, file, conda, version) {
+  return {
+    title,
+    files: [file],
+    wanted: version,
+    how: "The set-up installs it from conda-forge, with micromamba, mamba, conda or pixi.",
+    candidates: () => [findConsulClient(file)].filter((path) => path !== null),
+    isSupported: () => true,
+    versionArgument: "version",
+    archive: null,
+    conda: `${conda}=${version}`,
+  };
+}
 
 const temporalVersion = "1.5.1";
 /** The SHA-256 of each archive is that of the release's checksums.txt. */

@@ -13,7 +13,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { installPrograms } from "../../scripts/setup/install-programs.mjs";
-import { postgres, redis, temporal } from "../../scripts/setup/programs.mjs";
+import { patroni, postgres, redis, temporal } from "../../scripts/setup/programs.mjs";
 import { createProgress } from "../../scripts/setup/progress.mjs";
 import { storesOfDev, storesOfProgram } from "../../scripts/setup/stores.mjs";
 import {
@@ -124,6 +124,17 @@ test("PATH comes before the cache, and then nothing is installed or printed", as
   writeProgram(machine.cached("temporal"), temporalVersion);
   assert.deepEqual(pathsOf(await machine.install()), [onThePath, machine.cached("temporal")]);
   assert.deepEqual(machine.calls(), []);
+});
+
+test("a cached Patroni counts only if its Python has py-consul", (t) => {
+  const { folder, cached } = newMachine(t);
+  fs.chmodSync(folder, 0o755);
+  const program = writeProgram(cached("patroni"), "echo patroni 4.1.5");
+  if (postgresCacheFolder() !== cacheFolder()) return t.skip("the user nobody cannot reach the temporary folder");
+  writeProgram(cached("python"), "exit 1");
+  assert.deepEqual(patroni.candidates(), []);
+  writeProgram(cached("python"), "exit 0");
+  assert.deepEqual(patroni.candidates(), [program]);
 });
 
 for (const client of ["curl", "fetch"]) {
