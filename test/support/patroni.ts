@@ -42,7 +42,13 @@ export type TestPatroni = {
   stop(): Promise<void>;
 };
 
-type Node = { readonly name: string; readonly port: number; readonly api: string };
+export type Node = {
+  readonly name: string;
+  readonly port: number;
+  readonly api: string;
+  /** Where the other nodes reach it, if that is through a relay. */
+  readonly advertised?: { readonly api: string; readonly postgres: string };
+};
 
 /** One node, or two in strict synchronous mode. Every operation resolves when the cluster has a primary and its standby again. */
 export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
@@ -50,7 +56,9 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
   deleteAtExit(folder);
   const [raftPort, ...ports] = await lowPorts(1 + 2 * size);
   const nodes = Array.from({ length: size }, (_, i) => ({ name: `node${i}`, port: ports[2 * i], api: `127.0.0.1:${ports[2 * i + 1]}` }));
-  writeFiles(folder, `127.0.0.1:${raftPort}`, nodes);
+  const raft = `127.0.0.1:${raftPort}`;
+  writeFileSync(join(folder, "raft.yml"), JSON.stringify({ raft: { self_addr: raft, data_dir: join(folder, "raft") } }));
+  writeFiles(folder, nodes, size > 1 ? WITH_STANDBY : ALONE, () => ({ scope: "epoxy", raft: { partner_addrs: [raft] } }));
   const processes = createProcesses(folder);
   const address = await followPrimary(nodes);
   const waitFor = (what: string, holds: () => Promise<boolean>) =>
@@ -104,7 +112,7 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
 }
 
 /** Free ports below the ephemeral ones and those of test clusters, so that no other test takes one while its node is down. */
-async function lowPorts(count: number): Promise<number[]> {
+export async function lowPorts(count: number): Promise<number[]> {
   const ports: number[] = [];
   for (let port = randomInt(12_000, 16_000); ports.length < count; port++) if (!(await portIsTaken(port))) ports.push(port);
   return ports;
@@ -143,7 +151,7 @@ async function followPrimary(nodes: readonly Node[]): Promise<{ port: number; st
 }
 
 /** Runs the processes by the names of their configuration files. */
-function createProcesses(folder: string) {
+export function createProcesses(folder: string) {
   const programs = dirname(realpathSync(findPatroni() as string));
   const children = new Map<string, ChildProcess>();
   const end = async (name: string, signal: NodeJS.Signals) => {
@@ -176,30 +184,33 @@ function createProcesses(folder: string) {
   };
 }
 
-/** JSON is valid YAML. */
-function writeFiles(folder: string, raft: string, nodes: readonly Node[]): void {
+/**
+ * JSON is valid YAML.
+ *
+ * @param dynamic the settings that Patroni keeps in its DCS
+ * @param dcsOf the scope and the DCS of the node with this index
+ */
+export function writeFiles(folder: string, nodes: readonly Node[], dynamic: object, dcsOf: (index: number) => object): void {
   const bin = postgresProgramsFor(folder);
   const shipped = (name: string) => join(packageRoot, "deploy", "postgres", name);
   const write = (name: string, config: object) => writeFileSync(join(folder, `${name}.yml`), JSON.stringify(config));
   copyFileSync(shipped("epoxy.conf"), join(folder, "epoxy.conf"));
   writeFileSync(join(folder, "setup.sql"), readFileSync(shipped("setup.sql"), "utf8").replace("'SECRET'", `'${postgresPassword}'`));
-  write("raft", { raft: { self_addr: raft, data_dir: join(folder, "raft") } });
-  for (const { name, port, api } of nodes)
+  for (const [index, { name, port, api, advertised }] of nodes.entries())
     write(name, {
-      scope: "epoxy",
+      ...dcsOf(index),
       name,
-      restapi: { listen: api, connect_address: api },
-      raft: { partner_addrs: [raft] },
+      restapi: { listen: api, connect_address: advertised?.api ?? api },
       watchdog: { mode: "off" },
       bootstrap: {
-        dcs: { ...(nodes.length > 1 ? WITH_STANDBY : ALONE), postgresql: { use_pg_rewind: true } },
+        dcs: { ...dynamic, postgresql: { use_pg_rewind: true } },
         initdb: ["data-checksums", "no-sync", { encoding: "UTF8" }, { locale: "C" }],
         // Patroni appends the connection string.
         post_bootstrap: `${join(bin, "psql")} -v ON_ERROR_STOP=1 -f ${join(folder, "setup.sql")}`,
       },
       postgresql: {
         listen: `127.0.0.1:${port}`,
-        connect_address: `127.0.0.1:${port}`,
+        connect_address: advertised?.postgres ?? `127.0.0.1:${port}`,
         data_dir: join(folder, name),
         bin_dir: bin,
         pgpass: join(folder, `${name}.pgpass`),
