@@ -8,7 +8,10 @@ import { type Call, jsonWith } from "../../epoxy-client/src/outcome.ts";
 import type { Runtime } from "../../epoxy-client/src/runtime.ts";
 import { call } from "../../epoxy-client/src/transport.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
-import { isListed, type Stored } from "../rules/records.ts";
+import { LIST_BYTES_MAX } from "../rules/limits.ts";
+import { isListed, type Stored, sizeOf } from "../rules/records.ts";
+import { quote, Refusal } from "../rules/refusal.ts";
+import { createBudget, type Reservation } from "./budget.ts";
 
 /** As long as a Consul agent retries while there is no leader. */
 export const TIMEOUT_MS = 7_000;
@@ -26,6 +29,7 @@ export type Epoxy = {
   readonly runtime: Runtime;
   /** Aborted when the client is closed, which ends the gateway's background loops. */
   readonly closed: AbortSignal;
+  reserve(): Reservation;
   /** The endpoint that the next call goes to. */
   preferred(): string | undefined;
   /** Each key is read on its own. */
@@ -47,18 +51,25 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
   const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
   /** It is constant in a cluster, and the client refuses any other cluster. */
   let tokenBase: number | undefined;
+  const reserve = createBudget();
   return {
     client,
+    reserve,
     runtime: ports.runtime,
     closed: transport.closed,
     preferred: () => transport.endpoints.order()[0],
     async read(keys, read, timeoutMs) {
       const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
-      const parts = Array.from({ length: Math.ceil(keys.length / KEYS_PER_READ) }, (_, i) => {
+      const reservation = reserve();
+      const parts = Array.from({ length: Math.ceil(keys.length / KEYS_PER_READ) }, async (_, i) => {
         const body = jsonBody({ keys: keys.slice(i * KEYS_PER_READ, (i + 1) * KEYS_PER_READ), read });
-        return call(transport, { ...common, ...body, method: "POST", needs: needsOf(read), canMultiplex: true });
+        const { entries } = await call(transport, { ...common, ...body, method: "POST", needs: needsOf(read), canMultiplex: true });
+        reservation.add(entries, sizeOf(entries));
+        return entries;
       });
-      return (await Promise.all(parts)).flatMap(({ entries }) => entries);
+      // After a failure the other parts still arrive, and must be counted.
+      void Promise.allSettled(parts).then(reservation.release);
+      return (await Promise.all(parts)).flat();
     },
     async *list(prefix, { read, keysOnly, tombstones, timeoutMs }) {
       const flags = { keysOnly: keysOnly ? "true" : undefined, tombstones: tombstones ? "true" : undefined };
@@ -84,4 +95,23 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       return (await call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs))).permissions;
     },
   };
+}
+
+/** @throws Refusal if the entries do not fit into memory */
+export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing): Promise<Stored[]> {
+  const reservation = epoxy.reserve();
+  const entries: Stored[] = [];
+  let bytes = 0;
+  try {
+    for await (const page of epoxy.list(prefix, listing)) {
+      bytes += sizeOf(page);
+      if (bytes > LIST_BYTES_MAX)
+        throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or purge tombstones`);
+      reservation.add(page, sizeOf(page));
+      entries.push(...page);
+    }
+    return entries;
+  } finally {
+    reservation.release();
+  }
 }

@@ -16,16 +16,20 @@ export type Reaper = {
   /** Releases the locks that the index has for these sessions, if they have ended. */
   release(sessions: readonly string[]): Promise<void>;
   /** Reaps until the client is closed. It never rejects. */
-  run(): Promise<void>;
+  run(): Promise<unknown>;
 };
 
 export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, log: Pick<Logger, "warn">): Reaper {
   const { client, runtime, closed } = epoxy;
+  // Each lock fails on its own, so that one busy key does not hold up the others.
+  const report = (error: unknown) => log.warn({ error: String(error) }, "releasing a lock failed, and is retried");
 
   async function release(sessions: readonly string[]): Promise<void> {
     const locks = sessions.flatMap((session) => Array.from(index.held.get(session) ?? [], (key) => ({ key, session })));
     for (const page of pagesOf(locks))
-      await Promise.all(page.map((lock) => transact(epoxy, keysOf([lock]), (view) => planRelease(view, lock.key, lock.session))));
+      await Promise.all(
+        page.map((lock) => transact(epoxy, keysOf([lock]), (view) => planRelease(view, lock.key, lock.session)).catch(report)),
+      );
   }
 
   /** The lease is granted after the release was read, so the delay is never too short, however long this process pauses. */
@@ -39,25 +43,21 @@ export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, l
       await client.checkAndSet(record.key, { expectVersion: record.version }, record.value, { lease: await lease });
     };
     const names = keys.map((key) => LOCKS + key);
-    await Promise.all((await epoxy.read(names, "local")).map(attach));
+    await Promise.all((await epoxy.read(names, "local")).map((record) => attach(record).catch(report)));
   }
 
-  async function runRound(): Promise<void> {
-    await index.load();
-    await release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
+  async function repeat(round: () => Promise<void>): Promise<void> {
+    while (!closed.aborted) {
+      if (changes.isFresh()) await index.load().then(round).catch(report);
+      await runtime.sleep(ROUND_MS.min + ROUND_MS.jitter * runtime.random(), [closed]);
+    }
+  }
+
+  const releaseEnded = () => release([...index.held.keys()].filter((session) => !index.sessions.has(session)));
+  const timeAllDelays = async () => {
     for (const page of pagesOf([...index.delayed])) await timeDelays(page);
-  }
-
-  return {
-    release,
-    async run() {
-      while (!closed.aborted) {
-        if (changes.isFresh())
-          await runRound().catch((error) => log.warn({ error: String(error) }, "releasing locks failed, and is retried"));
-        await runtime.sleep(ROUND_MS.min + ROUND_MS.jitter * runtime.random(), [closed]);
-      }
-    },
   };
+  return { release, run: () => Promise.all([repeat(releaseEnded), repeat(timeAllDelays)]) };
 }
 
 export function* pagesOf<T>(items: readonly T[]): Generator<T[]> {

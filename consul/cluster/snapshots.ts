@@ -1,38 +1,18 @@
 /** Prefix reads as snapshots, which Epoxy's lists are not (spec/CONSUL.md steps 7 and 8). */
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
-import { fenceOf, type Stored } from "../rules/records.ts";
+import { fenceOf, type Stored, sizeOf } from "../rules/records.ts";
 import { quote, Refusal } from "../rules/refusal.ts";
 import type { Change, Changes } from "./changes.ts";
-import type { Epoxy, ReadMode } from "./epoxy.ts";
+import { type Epoxy, listWhole, type ReadMode } from "./epoxy.ts";
 
-/** About what an entry takes in memory beside its key and value. */
-const ENTRY_BYTES = 128;
 const ATTEMPTS = 3;
 
 /** The keys and tombstones of a prefix at one moment, in byte order. With `keysOnly`, values may be empty. */
 export type ReadPrefix = (prefix: string, read: ReadMode, keysOnly: boolean) => Promise<readonly Stored[]>;
 
 export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => void): ReadPrefix {
-  let bytesInFlight = 0;
-
-  async function collect(prefix: string, read: ReadMode, keysOnly: boolean): Promise<Stored[]> {
-    const entries: Stored[] = [];
-    let bytes = 0;
-    try {
-      for await (const page of epoxy.list(prefix, { read, keysOnly, tombstones: true, timeoutMs: changes.readTimeoutMs() })) {
-        const added = page.reduce((sum, entry) => sum + sizeOf(entry), 0);
-        bytes += added;
-        bytesInFlight += added;
-        if (bytes > LIST_BYTES_MAX.each)
-          throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or purge tombstones`);
-        if (bytesInFlight > LIST_BYTES_MAX.all) throw new Refusal(429, "Too many large lists are in flight: retry later");
-        entries.push(...page);
-      }
-      return entries;
-    } finally {
-      bytesInFlight -= bytes;
-    }
-  }
+  const collect = (prefix: string, read: ReadMode, keysOnly: boolean) =>
+    listWhole(epoxy, prefix, { read, keysOnly, tombstones: true, timeoutMs: changes.readTimeoutMs() });
 
   /** @returns null if the keys changed during a local read, or if the watch did not deliver all changes up to the fence */
   async function attempt(prefix: string, read: ReadMode, keysOnly: boolean): Promise<readonly Stored[] | null> {
@@ -76,8 +56,8 @@ function record(changes: Changes, prefix: string) {
   let bytes = 0;
   const listener = (change: Change): void => {
     if (change === "stale" || ended.signal.aborted) return;
-    if (change === "gap" || bytes > LIST_BYTES_MAX.each) return ended.abort();
-    bytes += sizeOf(change);
+    if (change === "gap" || bytes > LIST_BYTES_MAX) return ended.abort();
+    bytes += sizeOf([change]);
     if (change.key === fence) fences.set(change.version, events.length);
     else events.push(change);
     if (wanted !== null && fences.has(wanted)) ended.abort();
@@ -98,10 +78,6 @@ function record(changes: Changes, prefix: string) {
       for (const stop of stops) stop();
     },
   };
-}
-
-export function sizeOf({ key, value }: Stored): number {
-  return ENTRY_BYTES + key.length + (typeof value === "string" ? value : (value?.base64 ?? "")).length;
 }
 
 function haveSameVersions(a: readonly Stored[], b: readonly Stored[]): boolean {

@@ -3,10 +3,9 @@ import { toShortWire } from "../../epoxy-client/src/bytes.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import type { Plan, View, Write } from "../rules/plans.ts";
-import { fenceOf, ROOT_FENCE, type Stored } from "../rules/records.ts";
+import { fenceOf, ROOT_FENCE, type Stored, sizeOf } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";
-import { sizeOf } from "./snapshots.ts";
 
 /** Well below the limit on the results of a proposal. */
 const REREAD_BYTES_MAX = 2 ** 20;
@@ -26,7 +25,7 @@ export async function transact<P extends Plan>(epoxy: Epoxy, keys: readonly stri
     let states = await epoxy.read(keys, "local", limit().timeoutMs);
     let plan = decide(viewOf(states));
     // A refusal may rest on a stale read. An atomic read confirms it, and unlike a check cannot lose to concurrent writes.
-    if (plan.writes.length === 0 && states.reduce((sum, state) => sum + sizeOf(state), 0) <= REREAD_BYTES_MAX) {
+    if (plan.writes.length === 0 && sizeOf(states) <= REREAD_BYTES_MAX) {
       const { results } = await client.propose([...keys, ROOT_FENCE].map(get), limit());
       states = keys.map((key, i) => ({ ...results[i], key }) as Stored);
       plan = decide(viewOf(states));

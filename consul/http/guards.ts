@@ -50,7 +50,9 @@ export function guardRequests(app: FastifyInstance, { authenticate, datacenter, 
     const { scope } = request.routeOptions.config;
     if (scope === undefined) return;
     const kind = method === "GET" || method === "HEAD" ? "reads" : "writes";
-    if (inFlight[kind] >= IN_FLIGHT_MAX[kind] + (kind === "reads" ? queries.blocked() : 0))
+    // A renewal is never shed, or one client's load could end the sessions of others.
+    const isRenewal = request.routeOptions.url === "/v1/session/renew/*";
+    if (!isRenewal && inFlight[kind] >= IN_FLIGHT_MAX[kind] + (kind === "reads" ? queries.blocked() : 0))
       throw new Refusal(429, `This gateway has ${IN_FLIGHT_MAX[kind]} ${kind} in flight: retry later`);
     inFlight[kind]++;
     onEnd(reply, () => inFlight[kind]--);

@@ -1,20 +1,29 @@
 /** `/v1/kv/` and `/v1/txn`. */
-import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ConsulValue } from "../../input/consul-value.ts";
-import type { TokenPermissions } from "../../server/access/tokens.ts";
 import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
 import { pagesOf } from "../cluster/reaper.ts";
 import { transact } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
 import { checkKey, checkPrefix, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex } from "../rules/indexes.ts";
-import { VALUE_BYTES_MAX } from "../rules/limits.ts";
+import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
 import { keysOf, planTransaction } from "../rules/plans.ts";
 import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
 import { checkAccess, checkSessionAccess } from "./access.ts";
-import { bodyOf, jsonOf, parametersOf, type RouteDeps, restOf, sendJson, serveQuery, withQueryHeaders } from "./request.ts";
+import {
+  bodyOf,
+  jsonOf,
+  parametersOf,
+  type RouteDeps,
+  reserveUntilSent,
+  restOf,
+  sendJson,
+  serveQuery,
+  withQueryHeaders,
+} from "./request.ts";
 
 const VERB_OF_PARAMETER = { cas: "cas", acquire: "lock", release: "unlock" } as const;
 const EMPTY: ConsulValue = { ...NO_ARGUMENTS, lockIndex: 0 };
@@ -24,13 +33,13 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
     const parameters = parametersOf(request);
     return (parameters.has("recurse") || parameters.has("keys") ? getPrefix : getKey)(deps, reply, parameters);
   });
-  app.put("/v1/kv/*", { config: { scope: "write" }, bodyLimit: VALUE_BYTES_MAX }, async (request, reply) =>
-    sendJson(reply, await put(deps, request)),
+  app.put("/v1/kv/*", { config: { scope: "write" }, bodyLimit: VALUE_BYTES_MAX }, async (_request, reply) =>
+    sendJson(reply, await put(deps, reply)),
   );
-  app.delete("/v1/kv/*", { config: { scope: "write" } }, async (request, reply) => sendJson(reply, await remove(deps, request)));
+  app.delete("/v1/kv/*", { config: { scope: "write" } }, async (_request, reply) => sendJson(reply, await remove(deps, reply)));
   // The limit leaves room for base64 and for the keys.
   app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
-    const { errors, pairs } = await execute(deps, request.permissions, parseTransaction(bodyOf(request)));
+    const { errors, pairs } = await execute(deps, reply, parseTransaction(bodyOf(request)));
     withQueryHeaders(reply, 0);
     if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors: errors });
     return sendJson(reply, { Results: pairs.map((KV) => ({ KV })), Errors: null });
@@ -68,7 +77,8 @@ function getPrefix(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchPa
   return serveQuery(deps, reply, { range: { name, isPrefix: true }, variant: `${keysOnly} ${separator}`, read });
 }
 
-async function put(deps: RouteDeps, request: FastifyRequest): Promise<boolean> {
+async function put(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
+  const { request } = reply;
   const parameters = parametersOf(request);
   const condition = atMostOneOf(parameters, ["cas", "acquire", "release"]);
   const operation: Operation = {
@@ -79,27 +89,28 @@ async function put(deps: RouteDeps, request: FastifyRequest): Promise<boolean> {
     index: uint64Of(parameters.get("cas"), "cas"),
     session: sessionIdOf(parameters.get("acquire") ?? parameters.get("release") ?? ""),
   };
-  const [error] = (await execute(deps, request.permissions, [operation])).errors;
+  const [error] = (await execute(deps, reply, [operation])).errors;
   // Patroni creates a new session when it sees "invalid session".
   if (error !== undefined && /^(invalid|missing) session/.test(error.What)) throw new Refusal(500, error.What);
   return error === undefined;
 }
 
-async function remove(deps: RouteDeps, request: FastifyRequest): Promise<boolean> {
+async function remove(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
+  const { request } = reply;
   const parameters = parametersOf(request);
   const condition = atMostOneOf(parameters, ["cas", "recurse"]);
-  if (condition === "recurse") return removePrefix(deps, request.permissions, checkPrefix(restOf(request)));
+  if (condition === "recurse") return removePrefix(deps, reply, checkPrefix(restOf(request)));
   const [key, index] = [checkKey(restOf(request)), uint64Of(parameters.get("cas"), "cas")];
   const verb = condition === "cas" ? "delete-cas" : "delete";
-  return (await execute(deps, request.permissions, [{ ...NO_ARGUMENTS, verb, key, index }])).errors.length === 0;
+  return (await execute(deps, reply, [{ ...NO_ARGUMENTS, verb, key, index }])).errors.length === 0;
 }
 
 /** The keys that fit into one transaction are deleted atomically. */
-async function removePrefix(deps: RouteDeps, permissions: TokenPermissions, prefix: string): Promise<boolean> {
-  checkAccess(permissions, "write", prefix);
+async function removePrefix(deps: RouteDeps, reply: FastifyReply, prefix: string): Promise<boolean> {
+  checkAccess(reply.request.permissions, "write", prefix);
   for await (const entries of deps.epoxy.list(prefix, { read: "linearizable", keysOnly: true, tombstones: false, timeoutMs: TIMEOUT_MS })) {
     const deletes = entries.map(({ key }): Operation => ({ ...NO_ARGUMENTS, verb: "delete", key }));
-    for (const page of pagesOf(deletes)) await execute(deps, permissions, page);
+    for (const page of pagesOf(deletes)) await execute(deps, reply, page);
   }
   return true;
 }
@@ -110,13 +121,24 @@ function atMostOneOf<Name extends string>(parameters: URLSearchParams, names: re
   return given[0];
 }
 
-async function execute({ epoxy }: RouteDeps, permissions: TokenPermissions, operations: readonly Operation[]) {
+async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonly Operation[]) {
+  const { epoxy } = deps;
+  const { permissions } = reply.request;
   for (const { verb, key } of operations) checkAccess(permissions, READ_VERBS.some((each) => each === verb) ? "read" : "write", key);
   const tokenBase = await epoxy.tokenBase();
   const { plan, versions } = await transact(epoxy, keysOf(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
-    return planTransaction(view, tokenBase, operations);
+    const planned = planTransaction(view, tokenBase, operations);
+    // The size of the response is checked before the commit, so that a refusal changes nothing.
+    const bytes = planned.results.reduce(
+      (sum, { operation, item }) => sum + (operation.verb.startsWith("get") ? (item?.value.length ?? 0) : 0),
+      0,
+    );
+    if (bytes > RESULTS_BYTES_MAX)
+      throw new Refusal(413, `The results exceed ${RESULTS_BYTES_MAX} bytes: get fewer keys in one transaction`);
+    if (bytes > 0) reserveUntilSent(deps, reply, operations, bytes);
+    return planned;
   });
   const pairs = plan.results.flatMap(({ operation: { verb, key }, item, index }) => {
     if (item === null) return verb === "get-or-empty" ? pairOf(key, EMPTY, 0) : [];

@@ -51,6 +51,13 @@ export function onEnd({ raw, request: { socket } }: FastifyReply, then: () => vo
   else for (const source of [raw, socket.setMaxListeners(0)]) source.once("close", end);
 }
 
+/** A client that reads slowly keeps its response in memory. @throws Refusal */
+export function reserveUntilSent({ epoxy }: RouteDeps, reply: FastifyReply, data: object, bytes: number): void {
+  const reservation = epoxy.reserve();
+  onEnd(reply, reservation.release);
+  reservation.add(data, bytes);
+}
+
 export function jsonOf(value: unknown): Uint8Array {
   return Buffer.from(stringify(value) ?? "");
 }
@@ -80,6 +87,7 @@ export async function serveQuery(deps: RouteDeps, reply: FastifyReply, query: Qu
   // The token may have been revoked or narrowed during the wait.
   if (given !== 0 && !isWithin(request.permissions, await deps.authenticate(request, reply)))
     throw new Refusal(500, "The token lost permissions while the query was blocked: retry the request");
+  if (body !== null) reserveUntilSent(deps, reply, body, body.length);
   withQueryHeaders(reply, isStale ? deps.changes.ageMs() : 0).raw.setHeader("X-Consul-Index", index);
   return body === null ? reply.code(404).send() : reply.type(type).send(body);
 }

@@ -6,9 +6,13 @@ export const VALUE_BYTES_MAX = 512 * 1024;
 export const KEY_BYTES_MAX = 1_000;
 /** As in Consul. Each operation needs up to three commands and three checks of an Epoxy transaction. */
 export const OPERATIONS_MAX = 128;
-/** The keys, values and tombstones of one prefix read, and of all prefix reads in flight. */
-export const LIST_BYTES_MAX = { each: 64 * 2 ** 20, all: 256 * 2 ** 20 };
-/** Requests in flight, apart from blocked queries. Each write may hold a body of a megabyte. */
+/** The values that one transaction returns. */
+export const RESULTS_BYTES_MAX = 8 * 2 ** 20;
+/** The keys, values and tombstones of one prefix read. */
+export const LIST_BYTES_MAX = 64 * 2 ** 20;
+/** The data that all requests are loading or sending. */
+export const BUFFERED_BYTES_MAX = 256 * 2 ** 20;
+/** Requests in flight, apart from blocked queries and renewals. Each write may hold a body of a megabyte. */
 export const IN_FLIGHT_MAX = { reads: 16_384, writes: 1_024 };
 
 /** The limits that an operator can change. `sessions` counts those of the whole cluster. */

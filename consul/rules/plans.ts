@@ -48,7 +48,8 @@ export function planTransaction(view: View, tokenBase: number, operations: reado
   for (const [key, { item, index, lock }] of after) {
     const old = before.get(key) as KeyState;
     const verbs = operations.flatMap((operation) => (operation.key === key ? operation.verb : [])).join();
-    const isBlind = (verbs === "set" || verbs === "delete") && old.lock === null && view(key).lease === undefined;
+    // An absent key is checked, since a native client may be taking it as a lock.
+    const isBlind = ((verbs === "set" && old.item !== null) || verbs === "delete") && old.lock === null && view(key).lease === undefined;
     // A plain write keeps a native lease, as it keeps a lock.
     const lease = item?.session != null && item.session === old.item?.session ? view(key).lease : undefined;
     const value = item && encodeConsulValue(lease === undefined ? item : { ...item, session: null });
@@ -63,7 +64,7 @@ function stateOf(view: View, tokenBase: number, key: string): KeyState {
   const stored = view(key);
   const [item, lock] = [itemOf(stored), lockOf(view(LOCKS + key))];
   const held: ConsulValue | null = item === null || stored.lease !== undefined ? item : { ...item, session: lock?.session ?? null };
-  return { item: held, lock, index: keyIndex(tokenBase, stored.version) };
+  return { item: held, lock, index: keyIndex(tokenBase, stored.version), isHeaderStale: item?.session !== held?.session };
 }
 
 /** Releases or deletes the key if this session holds it and has ended. The lock-delay gets its lease afterwards (step 13). */

@@ -6,6 +6,8 @@ export const SESSIONS = `${CONSUL_PREFIX}sessions/`;
 export const LOCKS = `${CONSUL_PREFIX}locks/`;
 export const ROOT_FENCE = `${CONSUL_PREFIX}fence`;
 const FENCE_BYTES = 4;
+/** About what an entry takes in memory beside its key and value. */
+const ENTRY_BYTES = 128;
 
 /** A key as Epoxy has it. An absent key has the value null, and the version of its tombstone. */
 export type Stored = { readonly key: string; readonly value: WireBytes | null; readonly version: number; readonly lease?: string };
@@ -34,6 +36,11 @@ export function fenceOf(keyOrPrefix: string): string {
 /** Whether a list of the prefix has this key. It hides the gateway's records, and keys that JSON cannot name. */
 export function isListed(prefix: string, key: WireBytes): key is string {
   return typeof key === "string" && key.startsWith(CONSUL_PREFIX) === prefix.startsWith(CONSUL_PREFIX);
+}
+
+export function sizeOf(entries: readonly Stored[]): number {
+  const lengthOf = (value: Stored["value"]) => (typeof value === "string" ? value : (value?.base64 ?? "")).length;
+  return entries.reduce((sum, { key, value }) => sum + ENTRY_BYTES + key.length + lengthOf(value), 0);
 }
 
 export function asUuid(hex: string): string {

@@ -49,6 +49,8 @@ test("CONSUL 3: no result rests on a stale read", async (t) => {
 test("CONSUL 3b: concurrent writers do not abort each other, but keep a concurrent lock", async (t) => {
   const { gatewayAt } = await consulCluster(t);
   const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  await one.put("k");
+  one.sent.length = 0;
   one.before(/proposals/, () => two.put("k", "a"));
   await one.put("k", "b");
   assert.equal(one.sent.filter((text) => text.includes("proposals")).length, 1);
@@ -87,6 +89,8 @@ test("the largest transaction, keys and values are served, and deleted by prefix
   for (let i = 0; i < 8; i++) await gateway.put(`large/${i}?flags=1`, large);
   const { Results } = await gateway.txn(...Array.from({ length: 8 }, (_, i) => op("get", `large/${i}`)));
   assert.ok(Results[7].KV.Value === large.toString("base64"));
+  const refused = await gateway.send("PUT", "/v1/txn", [op("set", "new"), ...Array(17).fill(op("get", "large/0"))]);
+  assert.deepEqual([refused.status, await gateway.pair("new")], [413, null]);
   await gateway.remove("?recurse");
   assert.deepEqual((await gateway.get("?keys")).json, []);
   assert.equal((await gateway.send("GET", "/v1/session/list")).json.length, 1);

@@ -1,8 +1,10 @@
 /** Sessions and locks: CONSUL 4 and 11 to 13. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { IN_FLIGHT_MAX } from "../../consul/rules/limits.ts";
 import { asUuid } from "../../consul/rules/records.ts";
 import { until } from "../support/virtual-cluster.ts";
+import { connectTo } from "../support/virtual-network.ts";
 import { consulCluster, nowMs, sleep } from "./virtual-gateways.ts";
 
 /** How long a new session takes to get the lock. */
@@ -90,6 +92,8 @@ test("CONSUL 4: a native write does not free a lock, and a native copy holds non
   await native.put("copy", (await native.get("lock")).value);
   await native.put("lock", "overwritten");
   assert.deepEqual([await gateway.put(`lock?acquire=${other}`), await gateway.put(`copy?acquire=${other}`)], [false, true]);
+  await gateway.put(`lock?acquire=${holder}`, "overwritten");
+  assert.equal((await gateway.pair("lock")).Session, holder);
   await native.delete("lock");
   assert.equal(await gateway.put(`lock?acquire=${other}`), true);
   await gateway.destroy(holder);
@@ -100,14 +104,15 @@ test("CONSUL 11: a native lease appears as a lock, which no Consul client can ta
   const { gatewayAt, native } = await consulCluster(t);
   const gateway = await gatewayAt(1);
   const lease = await native.lease();
-  await native.put("k", "native", { lease });
+  gateway.before(/proposals/, () => native.put("k", "native", { lease }));
+  await gateway.put("k", "concurrent");
   const { Session } = await gateway.pair("k");
   assert.equal(Session, asUuid(lease.id));
   assert.deepEqual([await gateway.put(`k?acquire=${await gateway.session()}`), await gateway.put(`k?release=${Session}`)], [false, false]);
   assert.equal((await gateway.send("PUT", `/v1/session/renew/${Session}`)).status, 404);
   await gateway.destroy(Session);
   await gateway.put("k", "consul");
-  assert.deepEqual(await native.get("k"), { key: "k", value: "consul", version: 2, lease: lease.id });
+  assert.deepEqual(await native.get("k"), { key: "k", value: "consul", version: 3, lease: lease.id });
 });
 
 test("the sessions of the whole cluster are limited, and listed by node", async (t) => {
@@ -123,4 +128,28 @@ test("the sessions of the whole cluster are limited, and listed by node", async 
   assert.equal((await two.send("PUT", "/v1/session/create", { TTL: "10s" })).status, 429);
   await two.destroy(first);
   await two.session();
+});
+
+test("a lock that cannot be released does not hold up the others", async (t) => {
+  const { gatewayAt, native } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  await native.put(".consul/locks/", JSON.stringify({ session: "of no key", delayMs: 0 }));
+  const session = await gateway.session({ LockDelay: "2s" });
+  await gateway.put(`lock?acquire=${session}`);
+  await gateway.destroy(session);
+  assert.ok((await msToAcquire(gateway, "lock")) < 7_000);
+});
+
+test("a session is renewed while writes are shed, and clients that leave free their places", async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  const session = await gateway.session();
+  for (let i = 0; i < IN_FLIGHT_MAX.writes; i++)
+    connectTo(new URL(gateway.host.url).host)
+      .on("error", () => {})
+      .write("PUT /v1/txn HTTP/1.1\r\nhost: localhost\r\ncontent-length: 2\r\n\r\n[");
+  await sleep(100);
+  assert.equal((await gateway.send("PUT", "/v1/kv/k")).status, 429);
+  assert.equal((await gateway.send("PUT", `/v1/session/renew/${session}`)).status, 200);
+  gateway.host.resetConnections();
+  assert.equal(await gateway.put("k"), true);
 });

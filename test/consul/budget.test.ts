@@ -1,0 +1,30 @@
+/** The bounds on the gateway's memory. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createBudget } from "../../consul/cluster/budget.ts";
+import { listWhole } from "../../consul/cluster/epoxy.ts";
+import { BUFFERED_BYTES_MAX } from "../../consul/rules/limits.ts";
+
+test("shared data counts once until its last holder releases it, and small reads always fit", () => {
+  const reserve = createBudget();
+  const [holders, body] = [[reserve(), reserve()], {}];
+  for (const holder of holders) holder.add(body, BUFFERED_BYTES_MAX);
+  reserve().add({}, 1_000);
+  for (const holder of holders) {
+    assert.throws(() => reserve().add({}, 2 ** 20), { status: 429 });
+    holder.release();
+  }
+  reserve().add({}, BUFFERED_BYTES_MAX);
+});
+
+test("endless lists are refused, and return their share", async () => {
+  const value = "v".repeat(2 ** 20);
+  async function* list() {
+    for (;;) yield [{ key: "k", value }];
+  }
+  const epoxy = { reserve: createBudget(), list };
+  const statuses = await Promise.all(Array.from({ length: 5 }, () => listWhole(epoxy, "", {}).catch(({ status }) => status)));
+  assert.ok(statuses.includes(429));
+  await assert.rejects(listWhole(epoxy, "", {}), { status: 413 });
+  epoxy.reserve().add({}, BUFFERED_BYTES_MAX);
+});
