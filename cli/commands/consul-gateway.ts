@@ -30,7 +30,7 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
   const client = { ...endpointOptions(shared), ...followCredentials(shared) };
   const problems: string[] = [];
   const at = parseListen("--listen", flags.listen, problems);
-  if (problems.length > 0) throw new UsageError(problems.join("; "));
+  if (problems.length > 0) throw new UsageError("--listen must be HOST:PORT, like 127.0.0.1:8500 or [::1]:8500");
   const capacity = {
     blockedQueries: integer("--max-blocked-queries", flags.maxBlockedQueries, { min: 1, max: 1_000_000 }),
     sessions: integer("--max-sessions", flags.maxSessions, { min: 1, max: 100_000 }),

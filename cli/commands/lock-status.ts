@@ -1,5 +1,6 @@
 /** `epoxy lock-status`: who holds a lock or semaphore, and who waits for it. */
 
+import type { Client } from "../../epoxy-client/src/client.ts";
 import { consulValueOf, describeHeader, headerOf } from "../../input/consul-entries.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
@@ -23,7 +24,7 @@ export const lockStatus = withClient<{ readonly base64?: boolean }>(async ({ cli
   ];
   if (json) printJson(consul === null ? status : { ...status, consul: headerOf(consul) });
   else if (rows.length > 0) line(table(["state", "lease", "owner"], rows));
-  else if (status.limit === 1 && !isReleased) note(`${quote(key)} is free`);
+  else if (status.limit === 1 && !isReleased) note(`${quote(key)} is free${options.base64 ? "" : await consulLockBelow(client, key)}`);
   if (!json && isReleased)
     note(`${quote(key)} has no holder (${describeHeader(consul)}), but \`epoxy lock\` waits until the key is deleted`);
   if (!json && status.limit > 1 && status.holders.length === 0)
@@ -32,3 +33,10 @@ export const lockStatus = withClient<{ readonly base64?: boolean }>(async ({ cli
     );
   return exit.done;
 });
+
+/** `consul lock NAME` locks a key below that name. This is only a hint, so a key that cannot be read is left out. */
+async function consulLockBelow(client: Client, name: string): Promise<string> {
+  const key = `${name}/.lock`;
+  const found = await client.get(key).catch(() => null);
+  return found !== null && consulValueOf(found.value)?.session ? `, but a Consul session holds ${quote(key)}` : "";
+}

@@ -1,6 +1,6 @@
 /** What a request passes before its body is read. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { addGuards } from "../../server/access/guards.ts";
+import { addGuards, type Guard } from "../../server/access/guards.ts";
 import { refuseOtherSites } from "../../server/access/hosts.ts";
 import { live } from "../../server/access/live.ts";
 import { checkScope, hasPermission } from "../../server/access/tokens.ts";
@@ -39,9 +39,16 @@ function tokenOf(request: FastifyRequest): string | null {
   return parametersOf(request).get("token") || header?.toString() || (/^Bearer (\S+)$/i.exec(authorization)?.[1] ?? null);
 }
 
+/** Both APIs have `/v1/kv/`, so a write of Epoxy's client would be applied here without its conditions. */
+const refuseNativeClients: Guard = ({ headers, url }, reply) => {
+  if (headers["epoxy-timeout-ms"] === undefined || !url.startsWith("/v1/")) return;
+  const message = "this is a Consul gateway: use the client API of a datacenter, which has port 7110 by default";
+  return reply.code(400).send({ error: { code: "badRequest", message } });
+};
+
 export function guardRequests(app: FastifyInstance, { authenticate, datacenter, queries }: RouteDeps): void {
   const inFlight = { reads: 0, writes: 0 };
-  addGuards(app, [forbidCaching, boundPipelining()]);
+  addGuards(app, [forbidCaching, refuseNativeClients, boundPipelining()]);
   app.addHook("onRequest", async (request, reply) => {
     const { method, headers, url } = request;
     reply.header("x-content-type-options", "nosniff");

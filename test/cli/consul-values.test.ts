@@ -57,6 +57,8 @@ test("lock-status names the session, and has no row for a released key", async (
   const { stdout, stderr } = await run(["lock-status", "leader"]);
   assert.equal(stdout, "");
   assert.match(stderr, /^"leader" has no holder \(Consul: flags \d+, not locked\)/);
+  await client.put("job/.lock", locked);
+  assert.match((await run(["lock-status", "job"])).stderr, /a Consul session holds "job\/.lock"/);
 });
 
 const plain = [

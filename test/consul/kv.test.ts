@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { virtualClient } from "../support/clients.ts";
 import { until } from "../support/virtual-cluster.ts";
 import { consulCluster, nowMs, op, restoredGateway, sleep } from "./virtual-gateways.ts";
 
@@ -129,6 +130,7 @@ test("what is invalid or not served is refused with the reason, and nothing is w
     assert.match(response.text, reason);
     assert.equal(response.status, status, response.text);
   }
+  await assert.rejects(virtualClient(t, { endpoints: [gateway.host.url] }).put("k", ""), /this is a Consul gateway/);
   assert.equal(await native.count({ read: "linearizable" }), 0);
 });
 
