@@ -19,6 +19,14 @@ test("the real client, routes and replicas keep their promises under faults", as
     "cache: checked",
     "bounded get: local",
     "fault: pause",
+    "fault: gateway pause",
+    "fault: gateway crash",
+    "consul history: ok",
+    "consul query: change delivered",
+    "consul lock: passed on after a lock-delay",
+    "consul lock: passed on after an expiry",
+    "consul: tombstone purged",
+    "consul: restore checked",
   ])
     assert.ok(tally.of(what) > 0, `no run had "${what}"`);
 });
@@ -28,7 +36,7 @@ test("a seed of the whole stack is the same run each time", async () => {
   assert.equal(first.trace.hash(), second.trace.hash());
 });
 
-test("no collection in a server or client grows with finished work", async () => {
+test("no collection in a server, gateway or client grows with finished work", async () => {
   const tally = createTally();
   assert.equal((await runMemorySeed(1, tally.count)).violation, null);
   assert.equal(tally.of("memory: checked"), 1);

@@ -1,8 +1,10 @@
 /** One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores between them. */
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Rng } from "../../../sim/random.ts";
-import { injectFaults } from "./faults.ts";
-import type { Stack } from "./stack.ts";
+import { type ConsulPlan, consulActors } from "./consul/actors.ts";
+import { prepareRestores } from "./consul/restores.ts";
+import { injectFaults, injectGatewayFaults } from "./faults.ts";
+import type { Gateways, Stack } from "./stack.ts";
 import { backups, checkRestored } from "./workload/backups.ts";
 import { boundedReads } from "./workload/bounded-reads.ts";
 import { history } from "./workload/history.ts";
@@ -15,7 +17,7 @@ import { queuers } from "./workload/semaphores.ts";
 import { watchers } from "./workload/watchers.ts";
 import { type Actor, eventually, insist } from "./workload/work.ts";
 
-export type Plan = {
+export type Plan = ConsulPlan & {
   /** Of all keys of the run. */
   readonly prefix: string;
   /** For how long faults start in the first round. */
@@ -44,16 +46,27 @@ const RESTORED_ROUND_MS = 1_500;
 const DRAIN_MS = 500;
 
 export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<void> {
+  const gateways = await stack.startGateways(rng.fork("gateways").shuffle([1, 2, 3]).slice(0, 2));
+  await runRounds(stack, gateways, rng, plan).finally(gateways.stop);
+}
+
+async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan): Promise<void> {
+  const consulKeys = plan.restores > 0 ? await prepareRestores(stack, gateways, rng.fork("restores"), `${plan.prefix}consul/`) : null;
   const holdings = createHoldings(stack);
   const lock = `${plan.prefix}lock`;
   let backup = null as Uint8Array | null;
   for (let round = 0; round <= plan.restores; round++) {
-    if (backup !== null) await restore(stack, { backup, holdings, lock });
+    if (backup !== null) {
+      if (round === 1) await consulKeys?.change();
+      await restore(stack, { backup, holdings, lock });
+      await consulKeys?.afterRestore(plan.expiresSession === true);
+    }
     const clients = connectAll(stack);
     const during = async (stop: () => void) => {
       if (round > 0) return stack.runtime.sleep(RESTORED_ROUND_MS);
       const endChanges = stack.startChanges(plan.faultsMs);
-      await injectFaults(stack, rng.fork("faults"), { ms: plan.faultsMs, longPartition: plan.longPartition });
+      const faults = injectFaults(stack, rng.fork("faults"), { ms: plan.faultsMs, longPartition: plan.longPartition });
+      await injectGatewayFaults(stack, gateways, rng.fork("gateway faults"), faults);
       if (stack.failDatabases !== undefined) await stack.failDatabases();
       stop();
       await endChanges();
@@ -64,7 +77,7 @@ export async function runCampaign(stack: Stack, rng: Rng, plan: Plan): Promise<v
     // With several, one is likely to be waiting at the datacenter that is partitioned.
     const standbys = plan.longPartition && round === 0 ? 4 : 1;
     const prefix = `${plan.prefix}${round}/`;
-    const { extraActors } = plan;
+    const extraActors = { ...plan.extraActors, ...consulActors(gateways, round === 0 ? plan : {}) };
     await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys, extraActors });
     await Promise.all(clients.map((client) => client.close()));
   }

@@ -1,6 +1,6 @@
 /** The faults that clients notice, at random times and at one datacenter at a time. */
 import type { Rng } from "../../../sim/random.ts";
-import type { Stack } from "./stack.ts";
+import type { Gateways, Stack } from "./stack.ts";
 
 const KINDS = { pause: 35, partition: 20, crash: 15, slowConnects: 30 } as const;
 /** Longer than every client-side timeout, so a client that stays at the partitioned datacenter is noticed. */
@@ -25,4 +25,21 @@ export async function injectFaults(stack: Stack, rng: Rng, { ms, longPartition }
     await stack.partition(rng.between(1, 3), LONG_PARTITION_MS);
   }
   await Promise.all(background);
+}
+
+/** Pauses and kills one gateway at a time, until the other faults have ended. */
+export async function injectGatewayFaults(stack: Stack, gateways: Gateways, rng: Rng, others: Promise<void>): Promise<void> {
+  const over = new AbortController();
+  const inject = async () => {
+    for (;;) {
+      await stack.runtime.sleep(rng.between(500, 4_000), [over.signal]);
+      if (over.signal.aborted) return;
+      const kind = rng.pick(["pause", "crash"] as const);
+      stack.count(`fault: gateway ${kind}`);
+      // Some pauses outlast a lock-delay, and the 5 s after which a gateway's watch is stale.
+      const ms = kind === "pause" && rng.chance(0.3) ? rng.between(3_000, 6_000) : rng.between(100, 1_500);
+      await gateways[kind](rng.between(0, gateways.urls.length - 1), ms);
+    }
+  };
+  await Promise.all([inject(), others.finally(() => over.abort())]);
 }

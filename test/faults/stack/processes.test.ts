@@ -11,10 +11,17 @@ test("the whole stack keeps its promises under faults and across a restore", { t
   t.after(() => cluster.end());
   const tally = createTally();
   assert.deepEqual(
-    await runOnProcesses(cluster, 1, tally.count, { faultsMs: 3_000, longPartition: false, restores: 1, losesDisk: false }),
+    await runOnProcesses(cluster, 1, tally.count, {
+      faultsMs: 3_000,
+      longPartition: false,
+      restores: 1,
+      losesDisk: false,
+      expiresSession: false,
+    }),
     [],
   );
   assert.ok(tally.of("lock: acquired after a restore") > 0, tally.describe());
   assert.ok(tally.of("fault: store 2 (postgres) server killed") > 0, tally.describe());
+  for (const what of ["consul: limits checked", "consul: restore checked"]) assert.equal(tally.of(what), 1, tally.describe());
   assert.equal(tally.of("restore: into postgres"), 1, tally.describe());
 });

@@ -1,13 +1,29 @@
 /** The system under test, as the whole-stack campaign sees it. The simulator and real processes both implement it. */
 import type { Client } from "../../../epoxy-client/src/client.ts";
+import type { Agent } from "../../../epoxy-client/src/http.ts";
 import type { Runtime } from "../../../epoxy-client/src/runtime.ts";
+
+/** Consul gateways, by their index in `urls`. */
+export type Gateways = {
+  readonly urls: readonly string[];
+  /** The transport of Consul's clients. */
+  readonly agent: Agent;
+  pause(gateway: number, ms: number): Promise<void>;
+  /** Kills it, and restarts it after this time. */
+  crash(gateway: number, ms: number): Promise<void>;
+  stop(): Promise<void>;
+};
 
 export type Stack = {
   readonly runtime: Runtime;
   /** The size of the values that the workload writes in bulk, and how many it writes below one prefix. */
   readonly bulk: { readonly valueBytes: number; readonly keys: number };
+  /** Whether tombstones are purged. A key that is created again may then skip versions. */
+  readonly purgesTombstones?: boolean;
   /** A real client with all endpoints, which prefers the datacenter with this number. */
   connect(first: number): Client;
+  /** Starts a gateway for each of these datacenters, which prefers it and fails over to the others. */
+  startGateways(datacenters: readonly number[]): Promise<Gateways>;
   /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */
   importKeys(client: Client, entries: readonly { readonly key: string; readonly value: string }[]): Promise<boolean>;
 

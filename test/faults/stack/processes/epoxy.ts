@@ -28,7 +28,7 @@ export function startEpoxy(args: readonly string[], stop: AbortSignal): Promise<
 }
 
 /** The failpoint hooks in the environment are for servers and workers. */
-function commandEnv(): NodeJS.ProcessEnv {
+export function commandEnv(): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _hooks, LD_PRELOAD: _preload, ...env } = process.env;
   return env;
 }

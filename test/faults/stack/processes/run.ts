@@ -26,6 +26,8 @@ export async function runOnProcesses(
     faultsMs: 8_000,
     longPartition: rng.chance(0.1),
     restores: rng.chance(0.25) ? rng.between(1, 2) : 0,
+    expiresSession: rng.fork("sessions").chance(0.5),
+    reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };
   await runCampaign(stack, rng.fork("campaign"), { ...plan, ...fixed })

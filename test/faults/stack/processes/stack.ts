@@ -14,6 +14,7 @@ import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
+import { startGateways } from "./gateways.ts";
 import { importer } from "./imports.ts";
 import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
 import { checkStores } from "./stores.ts";
@@ -51,6 +52,7 @@ export function createProcessStack(
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) =>
       assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
+    startGateways: (datacenters) => startGateways(cluster, datacenters.map(endpointsFrom), report),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
     async pause(datacenter, ms) {
       const servers = someServers(datacenter);

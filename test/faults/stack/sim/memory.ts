@@ -1,11 +1,12 @@
 /**
- * No process's memory grows with finished work. The same servers and clients go through rounds of the workload, and after each one and an
+ * No process's memory grows with finished work. The same servers, gateways and clients go through rounds of the workload, and after each one and an
  * idle time, no collection may be larger than after the round before. The record cache is bounded by design. It is made small, so that each round fills it.
  */
 import type { SimDatacenter } from "../../../../sim/datacenter.ts";
 import { tune } from "../../../../sim/tuning.ts";
 import { createWorld, pause, type World } from "../../../../sim/world.ts";
 import { connectAll, runRound } from "../campaign.ts";
+import { consulActors } from "../consul/actors.ts";
 import type { Tally } from "../tally.ts";
 import { createHoldings } from "../workload/holdings.ts";
 import { collectionsBelow, createCensus } from "./census.ts";
@@ -27,6 +28,7 @@ export async function runMemorySeed(seed: number, count: Tally["count"], { keeps
   try {
     await simulate(world, { ...shape, isObserved: false, cacheEntriesMax: CACHE_ENTRIES, count }, async (stack) => {
       const clients = connectAll(stack);
+      const extraActors = consulActors(await stack.startGateways([1, 2]), {});
       // A learner executes everything, and expires nothing.
       stack.cluster().desired.wanted.set(stack.cluster().addDatacenter().number, { voter: false });
       const driver = stack.cluster().drive(stack.cluster().datacenters[0] as SimDatacenter);
@@ -42,6 +44,7 @@ export async function runMemorySeed(seed: number, count: Tally["count"], { keeps
           lock: `${prefix}lock`,
           keepBackup() {},
           during,
+          extraActors,
         });
         await pause(world, IDLE_MS);
         const disks = collectionsBelow(stack.cluster().datacenters.map(({ disk }) => disk));

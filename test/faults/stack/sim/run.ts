@@ -5,6 +5,7 @@ import { tune } from "../../../../sim/tuning.ts";
 import { createWorld, pause, violate, type World } from "../../../../sim/world.ts";
 import { runCampaign } from "../campaign.ts";
 import type { Tally } from "../tally.ts";
+import { startPurging } from "./purges.ts";
 import { createSimStack, type Shape, type SimStack } from "./stack.ts";
 
 /** In runs with large values, the size limits are smaller by this factor: see sim/tuning.ts. */
@@ -27,15 +28,18 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
     losses,
     isLossy: rng.chance(0.3),
     isObserved: true,
+    purgesTombstones: world.rng.fork("purges").chance(0.25),
     count,
   };
   const restores = rng.chance(0.1) ? rng.between(1, 2) : 0;
-  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores };
+  const expiresSession = world.rng.fork("sessions").chance(0.25);
+  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores, expiresSession };
   world.trace.line([], () => JSON.stringify({ shape, plan }));
-  const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge });
+  const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge, daysPass: shape.purgesTombstones });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
   try {
     await simulate(world, shape, async (stack) => {
+      if (shape.purgesTombstones) await startPurging(world, stack.cluster);
       await runCampaign(stack, world.rng.fork("campaign"), plan);
       for (let waitedMs = 0; stack.servers.openConnections() > 0 && waitedMs < 15_000; waitedMs += 100) await pause(world, 100);
       if (stack.servers.openConnections() > 0) stack.violation("connections stay open after all clients were closed");

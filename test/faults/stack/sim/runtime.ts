@@ -4,12 +4,21 @@ import { type After, sleepBy } from "../../../../epoxy-client/src/waiting.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import type { World } from "../../../../sim/world.ts";
 
-export function createRuntime({ schedule }: World, rng: Rng): Runtime {
-  const after: After = (ms, then) => {
-    // As in Node, a timer takes at least a millisecond, and at most 2^31.
-    const event = schedule.after(Math.min(Math.max(1, ms), 2 ** 31), then);
+/** The timers of a paused process wait, and those of a dead one never fire. */
+type Process = { pausedMs(): number; isAlive(): boolean };
+const RUNNING: Process = { pausedMs: () => 0, isAlive: () => true };
+
+export function createRuntime({ schedule }: World, rng: Rng, { pausedMs, isAlive } = RUNNING): Runtime {
+  const startTimer: After = (ms, then) => {
+    const fire = () => {
+      if (pausedMs() > 0) event = schedule.after(pausedMs(), fire);
+      else if (isAlive()) then();
+    };
+    let event = schedule.after(ms, fire);
     return () => schedule.cancel(event);
   };
+  // As in Node, a timer takes at least a millisecond, and at most 2^31.
+  const after: After = (ms, then) => startTimer(Math.min(Math.max(1, ms), 2 ** 31), then);
   return {
     nowMs: schedule.nowMs,
     stopwatch() {
@@ -18,7 +27,7 @@ export function createRuntime({ schedule }: World, rng: Rng): Runtime {
     },
     after,
     sleep: sleepBy(after),
-    atEndOfTurn: (then) => void schedule.after(0, then),
+    atEndOfTurn: (then) => void startTimer(0, then),
     random: rng.next,
     randomId: rng.id,
   };

@@ -1,6 +1,6 @@
 /** The real routes in front of each simulated server process. */
 import type { Duplex } from "node:stream";
-import type { FastifyInstance } from "fastify";
+import type { FastifyBaseLogger, FastifyInstance } from "fastify";
 import { buildApp } from "../../../../server/app.ts";
 import type { Cluster } from "../../../../sim/cluster.ts";
 import { type Process, pausedMs, running } from "../../../../sim/datacenter.ts";
@@ -9,12 +9,15 @@ import { fakeDeps } from "../../../server/fake-replica.ts";
 import type { Listeners } from "./agent.ts";
 import { createConnection } from "./socket.ts";
 
-export type Servers = Listeners & {
+export type Servers = Pick<Listeners, "setup"> & {
+  connect(host: string, clientPausedMs?: () => number): Duplex | null;
   slowConnects(datacenter: number, connectMs: number | null): void;
-  /** Whether a process has started or died since the last `update`. */
+  /** Whether a process has started or died since the last `update`, or a task waits for it. */
   isOutdated(): boolean;
   /** Builds the routes of new processes, and resets the connections of dead ones. It takes real time, so virtual time must wait for it. */
   update(): Promise<void>;
+  /** Runs the task in the next `update`, while virtual time stands still. */
+  inRealTime<T>(task: () => Promise<T>): Promise<T>;
   openConnections(): number;
 };
 type Served = { readonly app: FastifyInstance; readonly sockets: Set<Duplex> };
@@ -22,6 +25,7 @@ type Served = { readonly app: FastifyInstance; readonly sockets: Set<Duplex> };
 export function createServers(world: World, cluster: () => Cluster): Servers {
   const rng = world.rng.fork("servers");
   const served = new Map<Process, Served>();
+  const tasks: (() => Promise<void>)[] = [];
   const slow = new Map<number, number | null>();
   const oneWayMs = Array.from({ length: 16 }, () => rng.pick([1, 1, 5, 40, 150]));
   const numberOf = (host: string) => Number(/\d+/.exec(host)?.[0]);
@@ -32,14 +36,14 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
       const connectMs = slow.get(numberOf(host)) ?? null;
       return { ms: connectMs ?? 2 * (oneWayMs[numberOf(host)] as number), dropsIdle: connectMs !== null };
     },
-    connect(host) {
+    connect(host, clientPausedMs) {
       const datacenter = cluster().datacenters[numberOf(host) - 1];
       const processes = datacenter === undefined ? [] : running(datacenter).filter((process) => served.has(process));
       if (processes.length === 0) return null;
       const process = rng.pick(processes);
       const { app, sockets } = served.get(process) as Served;
       const path = { oneWayMs: oneWayMs[numberOf(host)] as number, serverPausedMs: () => pausedMs(process, world.schedule.nowMs()) };
-      const { client, server } = createConnection(world, path);
+      const { client, server } = createConnection(world, { ...path, clientPausedMs });
       world.trace.mix("connect", process.datacenter.number, sockets.size);
       sockets.add(server.once("close", () => sockets.delete(server)));
       app.server.emit("connection", server);
@@ -47,7 +51,7 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
     },
     isOutdated() {
       for (const process of served.keys()) if (!process.alive) return true;
-      return cluster().datacenters.some((datacenter) => datacenter.processes.some(isNew));
+      return tasks.length > 0 || cluster().datacenters.some((datacenter) => datacenter.processes.some(isNew));
     },
     async update() {
       for (const [process, { sockets }] of served) {
@@ -57,16 +61,24 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
       }
       for (const process of cluster().datacenters.flatMap((datacenter) => datacenter.processes.filter(isNew)))
         served.set(process, { app: await buildRoutes(world, process), sockets: new Set() });
+      for (const task of tasks.splice(0)) await task();
     },
+    inRealTime: (task) => new Promise((resolve) => tasks.push(() => task().then(resolve))),
     openConnections: () => [...served.values()].reduce((sum, { sockets }) => sum + sockets.size, 0),
   };
 }
 
-async function buildRoutes(world: World, { name, datacenter, replica, store, clock }: Process): Promise<FastifyInstance> {
-  const usual = fakeDeps();
+/** A log in which every error is a violation. */
+export function createLog(world: World, name: string): FastifyBaseLogger {
   const error = (fields: object, message: string) =>
     violate(world, "crash", `${name} logged an error: ${message} ${JSON.stringify(fields)}`);
-  const log = Object.assign(Object.create(usual.log), { error, child: () => log });
+  const log = Object.assign(Object.create(fakeDeps().log), { error, child: () => log });
+  return log;
+}
+
+async function buildRoutes(world: World, { name, datacenter, replica, store, clock }: Process): Promise<FastifyInstance> {
+  const usual = fakeDeps();
+  const log = createLog(world, name);
   const hosts = { names: [new URL(datacenter.apiUrl).host], takesOthers: false };
   const { limits, formats } = world;
   const app = buildApp({ ...usual, limits, formats, replica, store, clock, log, hosts, random: world.rng.fork(`routes of ${name}`) });

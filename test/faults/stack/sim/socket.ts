@@ -8,14 +8,16 @@ export type Path = {
   readonly oneWayMs: number;
   /** For how much longer the server reads nothing. What arrives meanwhile waits in its socket, also after the client has closed. */
   readonly serverPausedMs: () => number;
+  /** The same for the client. Default: it is never paused. */
+  readonly clientPausedMs?: (() => number) | undefined;
 };
 
-export function createConnection(world: World, { oneWayMs, serverPausedMs }: Path): { readonly client: Duplex; readonly server: Duplex } {
+export function createConnection(
+  world: World,
+  { oneWayMs, serverPausedMs, clientPausedMs = () => 0 }: Path,
+): { readonly client: Duplex; readonly server: Duplex } {
   const client = createEnd(createQueue(world, oneWayMs, serverPausedMs), () => server);
-  const server: Duplex = createEnd(
-    createQueue(world, oneWayMs, () => 0),
-    () => client,
-  );
+  const server: Duplex = createEnd(createQueue(world, oneWayMs, clientPausedMs), () => client);
   return { client, server };
 }
 

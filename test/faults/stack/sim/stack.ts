@@ -13,11 +13,12 @@ import { pause, violate, type World } from "../../../../sim/world.ts";
 import type { Stack } from "../stack.ts";
 import { attempt } from "../workload/work.ts";
 import { createAgent } from "./agent.ts";
+import { startGateways } from "./gateways.ts";
 import { createRuntime } from "./runtime.ts";
 import { createServers, type Servers } from "./servers.ts";
 
 export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMax"> &
-  Pick<Stack, "bulk" | "count"> & {
+  Pick<Stack, "bulk" | "count" | "purgesTombstones"> & {
     /** Membership changes and lost datacenters. With more than two, the clients' endpoints could all be gone. */
     readonly reconfigurations: number;
     readonly losses: number;
@@ -42,17 +43,16 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   const servers = createServers(world, () => cluster);
   const datacenterAt = (datacenter: number) => cluster.datacenters[datacenter - 1] as SimDatacenter;
   const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
+  const endpointsFrom = (first: number) => [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
   const form = async () => {
     if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
     for (const driver of cluster.drivers) driver.stopped = true;
   };
   return {
-    ...{ runtime, servers, form, bulk: shape.bulk, cluster: () => cluster },
+    ...{ runtime, servers, form, bulk: shape.bulk, purgesTombstones: shape.purgesTombstones, cluster: () => cluster },
     ...faultsOf(world, { servers, datacenterAt, cluster: () => cluster }),
-    connect(first) {
-      const order = [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
-      return assembleClient({ endpoints: order }, { runtime, agent: createAgent(runtime, servers) });
-    },
+    connect: (first) => assembleClient({ endpoints: endpointsFrom(first) }, { runtime, agent: createAgent(runtime, servers) }),
+    startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom)),
     async importKeys(client, entries) {
       const size = Math.max(1, Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes));
       const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, i) => entries.slice(i * size, (i + 1) * size));

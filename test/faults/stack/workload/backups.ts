@@ -1,4 +1,5 @@
 /** Backups that are taken during the faults, and the check of a cluster that was restored from one. */
+import { fromWire } from "../../../../epoxy-client/src/bytes.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { createReader } from "../../../../server/backup/read.ts";
 import type { Stack } from "../stack.ts";
@@ -33,8 +34,9 @@ export async function checkRestored(stack: Stack, client: Client, backup: Uint8A
   const stored = await listing(stack, client, "");
   for (const key of new Set([...expected.keys(), ...stored.keys()])) {
     const found = stored.get(key);
-    if (found?.lease === undefined && found?.value !== expected.get(key))
-      stack.violation(`after a restore ${key} is ${found?.value.slice(0, 40)}, and in the backup ${expected.get(key)?.slice(0, 40)}`);
+    const value = found && Buffer.from(fromWire(found.value)).toString("latin1");
+    if (found?.lease === undefined && value !== expected.get(key))
+      stack.violation(`after a restore ${key} is ${value?.slice(0, 40)}, and in the backup ${expected.get(key)?.slice(0, 40)}`);
   }
 }
 
@@ -44,7 +46,7 @@ function valuesOf(backup: Uint8Array): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   for (const [key, { value, lease }] of reader.take(backup)) {
     if (value === null || lease !== undefined || key === "") values.delete(key);
-    else values.set(key, Buffer.from(value).toString());
+    else values.set(key, Buffer.from(value).toString("latin1"));
   }
   reader.end();
   return values;

@@ -2,6 +2,7 @@
 import type { Client, CommandJson, KeyAnswer, ProposalAnswer } from "../../../../epoxy-client/src/client.ts";
 import { checkHistory } from "../../../../sim/checker/check-history.ts";
 import type { Command, Operation, Result } from "../../../../sim/checker/history.ts";
+import type { Stack } from "../stack.ts";
 import { type Actor, attempt, insist, listing, shortTimeout, type Work } from "./work.ts";
 
 const KINDS = {
@@ -37,11 +38,16 @@ export const history: Actor = async (work) => {
   return async (client) => {
     for (const key of [...REGISTERS, ...COUNTERS]) await insist(stack, () => recorder.get(client, `${prefix}${key}`));
     // A restore and a long-lived cluster start versions anywhere, but these keys are new.
-    const verdict = checkHistory(recorder.operations, { configurationsMax: CONFIGURATIONS_MAX, timeoutMs: 600_000, versions: true });
-    if (verdict.verdict === "violation") stack.violation(`not linearizable: ${verdict.reason}\n${verdict.window}`);
-    stack.count(`history: ${verdict.verdict}`);
+    stack.count(`history: ${checkLinearizable(stack, recorder.operations, { versions: !stack.purgesTombstones })}`);
   };
 };
+
+/** Reports a violation, and returns the verdict. */
+export function checkLinearizable(stack: Stack, operations: readonly Operation[], { versions }: { versions: boolean }): string {
+  const verdict = checkHistory(operations, { configurationsMax: CONFIGURATIONS_MAX, timeoutMs: 600_000, versions });
+  if (verdict.verdict === "violation") stack.violation(`not linearizable: ${verdict.reason}\n${verdict.window}`);
+  return verdict.verdict;
+}
 
 function createRecorder({ stack }: Work) {
   const operations: Operation[] = [];

@@ -18,7 +18,8 @@ export const outcomes: Actor = async (work) => {
   return async (client) => {
     const stored = await listing(stack, client, prefix);
     for (const [key, status] of statuses) {
-      const times = stored.get(key)?.version ?? 0;
+      // With purging, versions start above the floor, so only the value of a counter shows a second application.
+      const times = Number(stored.get(key)?.[stack.purgesTombstones ? "value" : "version"] ?? 0);
       stack.count(`burst: ${status}`);
       if (status === "fail" && times > 0) stack.violation(`the write of ${key} ended with NothingHappened, and was applied`);
       if (status === "ok" && times === 0) stack.violation(`the acknowledged write of ${key} is lost`);

@@ -70,6 +70,8 @@ function follow(work: Work, client: Client, signal: AbortSignal) {
       return;
     }
     const [key, { previous, version }] = [data.key as string, data];
+    // A purge has no event, and the key's next version is then above the floor.
+    if (stack.purgesTombstones && streamed.get(key)?.value === null && !previous?.version) streamed.delete(key);
     const last = streamed.get(key);
     if (last !== undefined && version !== last.version + 1)
       stack.violation(`a watch without a gap went from version ${last.version} of ${key} to ${version}`);

@@ -44,8 +44,8 @@ export async function insist<T>(stack: Stack, call: () => Promise<T>): Promise<T
 }
 
 /** Resolves with false if the condition is still not met long after the faults have ended. */
-export async function eventually(stack: Stack, isMet: () => boolean | Promise<boolean>): Promise<boolean> {
-  for (const isOverdue = hangGuard(stack); !(await isMet()); await stack.runtime.sleep(50)) if (isOverdue()) return false;
+export async function eventually(stack: Stack, isMet: () => boolean | Promise<boolean>, everyMs = 50): Promise<boolean> {
+  for (const isOverdue = hangGuard(stack); !(await isMet()); await stack.runtime.sleep(everyMs)) if (isOverdue()) return false;
   return true;
 }
 

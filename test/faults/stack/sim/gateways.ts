@@ -1,0 +1,67 @@
+/** Real Consul gateways as simulated processes, which can be paused and killed. */
+import type { Duplex } from "node:stream";
+import { buildGateway } from "../../../../consul/gateway.ts";
+import type { Rng } from "../../../../sim/random.ts";
+import { pause, type World } from "../../../../sim/world.ts";
+import type { Gateways } from "../stack.ts";
+import { createAgent } from "./agent.ts";
+import { createRuntime } from "./runtime.ts";
+import { createLog, type Servers } from "./servers.ts";
+import { createConnection } from "./socket.ts";
+
+/** @param endpoints those of each gateway */
+export async function startGateways(world: World, servers: Servers, endpoints: readonly string[][]): Promise<Gateways> {
+  const rng = world.rng.fork("gateways");
+  const start = (gateway: number) => servers.inRealTime(() => startProcess(world, servers, endpoints[gateway], rng.fork(rng.id())));
+  const hosts = endpoints.map((_, gateway) => `gateway-${gateway}`);
+  const processes = await Promise.all(hosts.map((_, gateway) => start(gateway)));
+  return {
+    urls: hosts.map((host) => `http://${host}`),
+    agent: createAgent(createRuntime(world, rng), {
+      setup: () => ({ ms: 1, dropsIdle: false }),
+      connect: (host) => processes[hosts.indexOf(host)].accept(),
+    }),
+    pause: (gateway, ms) => processes[gateway].pause(ms),
+    async crash(gateway, ms) {
+      processes[gateway].kill();
+      await pause(world, ms);
+      processes[gateway] = await start(gateway);
+    },
+    async stop() {
+      for (const process of processes) process.kill();
+    },
+  };
+}
+
+async function startProcess(world: World, servers: Servers, endpoints: string[], rng: Rng) {
+  const sockets = new Set<Duplex>();
+  let [isAlive, pausedUntilMs] = [true, 0];
+  const pausedMs = () => Math.max(0, pausedUntilMs - world.schedule.nowMs());
+  const own = (socket: Duplex | null) => {
+    if (socket !== null) sockets.add(socket.once("close", () => sockets.delete(socket)));
+    return socket;
+  };
+  const runtime = createRuntime(world, rng, { pausedMs, isAlive: () => isAlive });
+  const agent = createAgent(runtime, { setup: servers.setup, connect: (host) => (isAlive ? own(servers.connect(host, pausedMs)) : null) });
+  const { app } = buildGateway(
+    { client: { endpoints }, log: createLog(world, "a gateway"), datacenter: "dc1", node: "sim" },
+    { agent, runtime },
+  );
+  await app.ready();
+  return {
+    accept(): Duplex | null {
+      if (!isAlive) return null;
+      const { client, server } = createConnection(world, { oneWayMs: 1, serverPausedMs: pausedMs });
+      app.server.emit("connection", own(server));
+      return client;
+    },
+    pause(ms: number): Promise<void> {
+      pausedUntilMs = world.schedule.nowMs() + ms;
+      return pause(world, ms);
+    },
+    kill(): void {
+      isAlive = false;
+      for (const socket of sockets) socket.destroy();
+    },
+  };
+}
