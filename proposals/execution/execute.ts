@@ -2,7 +2,7 @@
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
 import { covers, frontierSlot } from "../../protocol/frontier.ts";
-import { instanceId, instanceName } from "../../protocol/ids.ts";
+import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
@@ -46,10 +46,14 @@ export function tryExecute(
   seen: ReadonlyMap<InstanceId, InstanceId> = new Map(),
 ): Executed {
   const waitsFor = (id: InstanceId) => seen.get(id) ?? ctx.blocked.by.get(id);
+  const search = { at: root };
   // If `root` is known to wait, the plan reads almost nothing.
-  if (waitsFor(root) === undefined) needAhead(ctx, tx, root);
+  if (waitsFor(root) === undefined) needAhead(ctx, tx, root, search);
   const plan = planExecution(tx, root, {
-    executedHint: (id) => ctx.executed.has(id),
+    executedHint(id) {
+      search.at = id;
+      return ctx.executed.has(id);
+    },
     executedFrontier: ctx.executed.frontier(),
     waitsFor,
     visitMax: ctx.limits.visitMax,
@@ -114,19 +118,20 @@ function runComponents({ clock, limits }: Context, tx: Transaction, components: 
 }
 
 /**
- * Prefetches the records that a plan reads first. A step reruns after every cache miss, so without this a process with a cold cache would
- * plan once for each unexecuted instance.
+ * Prefetches the records that a plan reads next. A step reruns after every cache miss, so without this a process with a cold cache would
+ * plan once for each unexecuted instance. In a long backlog, the prefetch follows the search to the instance that it missed.
  */
-function needAhead(ctx: Context, tx: Transaction, root: InstanceId): void {
+function needAhead(ctx: Context, tx: Transaction, root: InstanceId, search: { readonly at: InstanceId }): void {
   const record = getInstance(tx, root);
-  if (record?.phase === "committed" && record.value !== "nop") tx.need(() => dependencies(ctx, record.deps));
+  if (record?.phase === "committed" && record.value !== "nop")
+    tx.need(() => dependencies(ctx, record.deps, search.at === root ? null : search.at));
 }
 
-function dependencies(ctx: Context, { floor, explicit }: Deps): RecordRef[] {
+function dependencies(ctx: Context, { floor, explicit }: Deps, missed: InstanceId | null): RecordRef[] {
   const ids = [...explicit];
   const executed = ctx.executed.frontier();
   for (const [replica, top] of floor) {
-    const from = frontierSlot(executed, replica) + 1;
+    const from = missed !== null && ownerOf(missed) === replica ? slotOf(missed) : frontierSlot(executed, replica) + 1;
     const to = Math.min(top, from + ctx.limits.planAheadMax - 1);
     for (let slot = from; slot <= to; slot++) ids.push(instanceId(replica, slot as Slot));
   }
@@ -233,7 +238,10 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
   const results: Attempted[] = [];
   const seen = new Map<InstanceId, InstanceId>();
   let taken = 0;
-  for (const root of roots.slice(0, ctx.limits.executeRootsMax)) {
+  const first = roots.slice(0, ctx.limits.executeRootsMax);
+  for (const [i, root] of first.entries()) {
+    // Each miss would otherwise execute all earlier roots again.
+    if (i % ctx.limits.catchUpBatch === 0) needRoots(tx, first.slice(i, i + ctx.limits.catchUpBatch));
     const result = tryExecute(ctx, tx, root, seen);
     const blocker = result.kind === "blocked" ? result.on.at(-1) : undefined;
     if (result.kind === "blocked" && blocker !== undefined) for (const id of [root, ...result.waiting]) seen.set(id, blocker);
@@ -242,6 +250,10 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
     if (taken >= 1) break;
   }
   return results;
+}
+
+function needRoots(tx: Transaction, ids: readonly InstanceId[]): void {
+  tx.need(() => ids.map((id) => ({ kind: "instance", id: instanceName(id) })));
 }
 
 /** Executes what waited for these instances, which were committed or executed. */

@@ -182,3 +182,33 @@ test("a page of instances is also bounded by the size of their deps", async () =
   const { length } = encodeReply(LATEST_VERSION, { header, replies: [{ kind: "instances", instances }] });
   assert.ok(length <= fixedLimits.peerMessageBytesMax, `${length} bytes`);
 });
+
+test("a process with a cold cache executes a backlog without a rerun for each instance", async (t) => {
+  const cluster = await formed(t, { limits: { planAheadMax: 32 } });
+  cluster.isolate(2);
+  await cluster.propose(1, set("missed", ""));
+  await virtualClock.sleep(12_000);
+  // Datacenter 2 gets the later commits, which all wait for the one that it missed.
+  cluster.intercept(({ from, request }) => (from === two && ["downloadInstances", "recover"].includes(request.kind) ? "lost" : "deliver"));
+  cluster.heal();
+  await virtualClock.sleep(2_000);
+  for (let i = 1; i <= 200; i++) await cluster.propose(1, set(`k${i % 2}`, `${i}`));
+  await virtualClock.sleep(1_000);
+  assert.equal(await cluster.local(2, "k0"), null);
+  await cluster.process(2).stop();
+  let mostRuns = 0;
+  const store = (real: Store): Store => ({
+    ...real,
+    transact(step, options) {
+      let runs = 0;
+      return real.transact((tx) => {
+        mostRuns = Math.max(mostRuns, ++runs);
+        return step(tx);
+      }, options);
+    },
+  });
+  await cluster.start(2, { store });
+  cluster.intercept(null);
+  await until("the backlog is executed", async () => (await cluster.local(2, "k0")) === "200");
+  assert.ok(mostRuns < 30, `a transaction ran ${mostRuns} times`);
+});
