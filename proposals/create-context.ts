@@ -2,13 +2,14 @@
 import { InvariantViolation } from "../protocol/assert.ts";
 import type { ReplicaId } from "../protocol/types.ts";
 import { createBlocked } from "./core/blocked.ts";
-import type { Context, Upcalls } from "./core/context.ts";
+import { allOpen, type Context, type Upcalls } from "./core/context.ts";
 import { createExecutedSet } from "./core/executed-set.ts";
 import { createHealthTracker } from "./core/health.ts";
 import { createIdentity } from "./core/identity-cache.ts";
 import { createInFlight } from "./core/in-flight.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
+import { shareScans } from "./core/shared-scan.ts";
 import { createUnexecuted } from "./core/unexecuted.ts";
 import { createVotingGuard } from "./core/voting-guard.ts";
 import { createWaiters } from "./core/waiters.ts";
@@ -57,6 +58,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     progress: createProgressCache(executed),
     blocked,
     unexecuted: createUnexecuted({ ...ports, identity, executed, blocked }),
+    scanOpen: shareScans(() => allOpen(ctx)),
     queueExecution: createExecutionQueue((ids) => execute(ctx, ids)),
   };
   return ctx;

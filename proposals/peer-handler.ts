@@ -19,7 +19,7 @@ import type { Frontier, InstanceId, ReplicaId } from "../protocol/types.ts";
 import { impliedCommit } from "../protocol/voter-commit.ts";
 import type { Sender } from "./api.ts";
 import { learnChain } from "./core/chain.ts";
-import { allOpen, applyWrites, type Context } from "./core/context.ts";
+import { applyWrites, type Context } from "./core/context.ts";
 import { REMOVED, UNKNOWN } from "./core/health.ts";
 import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { isReceivingSnapshot } from "./core/identity-cache.ts";
@@ -191,7 +191,7 @@ async function handleHealthCheck(ctx: Context): Promise<PeerReply> {
 async function handleReadIndex(ctx: Context, { epoch, footprints }: PeerRequestOf<"readIndex">, from: ReplicaId | 0): Promise<PeerReply> {
   if (footprints.length === 0) {
     // Read before the transaction: what is executed in between is below the prefix that the transaction reads.
-    const open = await allOpen(ctx);
+    const open = await ctx.scanOpen();
     return ctx.store.transact((tx) => readOpen(tx, epoch, open).reply);
   }
   return ctx.store.transact((tx) => {

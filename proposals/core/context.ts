@@ -57,6 +57,8 @@ export type Context = Ports &
     readonly progress: ProgressCache;
     readonly blocked: Blocked;
     readonly unexecuted: Unexecuted;
+    /** `allOpen` for requests, which share its scans. Each scan of a backlog is long, and lists retry often while an epoch is frozen. */
+    readonly scanOpen: () => Promise<readonly InstanceId[]>;
     /** Executes these instances together with all others that are queued meanwhile (execution/queue.ts). */
     readonly queueExecution: (ids: readonly InstanceId[]) => Promise<void>;
   };

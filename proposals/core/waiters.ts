@@ -12,6 +12,7 @@ export type Waiters = {
   /** Resolves on `wake(id)` or after `ms`. It starts no polling, so it is for callers that read the store themselves. */
   waitWithoutPolling(id: InstanceId, ms: number): Promise<void>;
   wake(id: InstanceId): void;
+  has(id: InstanceId): boolean;
 };
 
 type Dependencies = Pick<Ports, "clock" | "limits"> & {
@@ -68,5 +69,6 @@ export function createWaiters({ clock, limits, stop, fatal, poll }: Dependencies
     },
     waitWithoutPolling,
     wake,
+    has: (id) => waiters.has(id),
   };
 }

@@ -5,6 +5,9 @@ import type { Frontier, InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { pollAwaited } from "../execution/awaited.ts";
 
+/** A read that waits for no more instances than this checks them all itself, which spares it the delay of the shared poll. */
+const POLLED_ALONE_MAX = 16;
+
 export async function executedPrefix(ctx: Context): Promise<Frontier> {
   const [progress] = await ctx.store.read("progress", [""]);
   return progress?.executed ?? [];
@@ -13,8 +16,17 @@ export async function executedPrefix(ctx: Context): Promise<Frontier> {
 export async function waitExecuted(ctx: Context, ids: readonly InstanceId[], deadlineMs: number): Promise<void> {
   const open = ids.filter((id) => !ctx.executed.has(id));
   if (open.length === 0) return;
-  for (const id of await pollAwaited(ctx, open)) ctx.blocked.markUrgent(id);
-  await Promise.all(open.map((id) => waitOne(ctx, id, deadlineMs)));
+  const poll = async (polled: readonly InstanceId[]) => {
+    for (const id of await pollAwaited(ctx, polled)) ctx.blocked.markUrgent(id);
+  };
+  const waitForAll = () => Promise.all(open.map((id) => waitOne(ctx, id, deadlineMs)));
+  if (open.length <= POLLED_ALONE_MAX) {
+    await poll(open);
+    await waitForAll();
+  } else {
+    // If each read loaded a whole backlog, the store would have no time left to execute it. The waiters' loop polls for all of them.
+    await Promise.all([poll(open.filter((id) => !ctx.waiters.has(id))), waitForAll()]);
+  }
 }
 
 async function waitOne(ctx: Context, id: InstanceId, deadlineMs: number): Promise<void> {
