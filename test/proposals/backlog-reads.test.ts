@@ -19,12 +19,20 @@ test("PROPOSAL 61b: no caller joins a scan that has begun, or gets its failure",
 
 test("concurrent reads and lists share their scans of a backlog", async (t) => {
   const cluster = await formed(t);
+  const [scans, reads] = [t.mock.fn(), t.mock.fn()];
+  const store = (real) => {
+    scans.mock.mockImplementation(real.openInstances);
+    reads.mock.mockImplementation(real.read);
+    return { ...real, openInstances: scans, read: reads };
+  };
+  await cluster.process(3).stop();
+  await cluster.start(3, { store });
+  await virtualClock.sleep(2_000);
   cluster.intercept(({ from, to, request }) =>
     [from, to].includes(3) && !["sync", "readIndex"].includes(request.kind) ? "lost" : "deliver",
   );
   for (let i = 0; i < 40; i++) await cluster.propose(1, set("k", `${i}`));
-  const { store } = cluster.process(3);
-  const [scans, reads] = [t.mock.method(store, "openInstances"), t.mock.method(store, "read")];
+  for (const spy of [scans, reads]) spy.mock.resetCalls();
   const together = (request) => Promise.allSettled(Array.from({ length: 50 }, request));
 
   await together(() => cluster.read(3, "k", 100));
