@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { restoredGateway, sleep } from "../consul/virtual-gateways.ts";
 
 test("Consul records 1: flags, a session, its lock and a lock-delay", async (t) => {
-  const gateway = await restoredGateway(t, fileURLToPath(new URL("9f3423a/backup", import.meta.url)));
+  const gateway = await restoredGateway(t, fileURLToPath(new URL("consul-9f3423a.ndjson", import.meta.url)));
   const [{ ID, Name }] = (await gateway.send("GET", "/v1/session/list")).json;
   assert.equal(Name, "holder");
   assert.deepEqual(
