@@ -174,6 +174,8 @@ describe("a read that is paused after its check of the age", () => {
     const resume = await pause();
     cluster.isolate(3);
     await cluster.propose(1, set("k", "new"));
+    // The new members must have the write only in their snapshots. Otherwise 3 could fetch its instance from them.
+    await sleep(2_000);
     for (const datacenter of [4, 5]) await cluster.join(datacenter);
     await cluster.replica(1).changeVoters([1, 2, 3, 4, 5] as ReplicaId[], { timeoutMs: 15_000 });
     await cluster.replica(4).changeVoters([3, 4, 5] as ReplicaId[], { timeoutMs: 15_000 });

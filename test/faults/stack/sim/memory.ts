@@ -25,36 +25,43 @@ export async function runMemorySeed(seed: number, count: Tally["count"], { keeps
   // Most of the virtual time is idle, and heartbeats would be most of the events.
   world.limits.progressEveryMs = 1_000;
   const census = createCensus();
+  // The tally grows with each new kind of outcome, so it is filled only after the last census.
+  const counted: string[] = [];
   try {
-    await simulate(world, { ...shape, isObserved: false, cacheEntriesMax: CACHE_ENTRIES, count }, async (stack) => {
-      const clients = connectAll(stack);
-      const extraActors = consulActors(await stack.startGateways([1, 2]), {});
-      // A learner executes everything, and expires nothing.
-      stack.cluster().desired.wanted.set(stack.cluster().addDatacenter().number, { voter: false });
-      const driver = stack.cluster().drive(stack.cluster().datacenters[0] as SimDatacenter);
-      while (!driver.settled) await pause(world, 100);
-      driver.stopped = true;
-      for (let round = 0; round < ROUNDS; round++) {
-        const during = () => stack.partition(1 + (round % 3), WORK_MS / 3).then(() => pause(world, WORK_MS));
-        const prefix = `${round}/`;
-        await runRound(stack, world.rng.fork(prefix), {
-          prefix,
-          clients,
-          holdings: createHoldings(stack),
-          lock: `${prefix}lock`,
-          keepBackup() {},
-          during,
-          extraActors,
-        });
-        await pause(world, IDLE_MS);
-        const disks = collectionsBelow(stack.cluster().datacenters.map(({ disk }) => disk));
-        const growing = await census.take(disks, ROUNDS - 1);
-        if (growing.length > 0) stack.violation(`collections grow with finished work:\n${growing.join("\n")}`);
-      }
-      count("memory: checked");
-    });
+    await simulate(
+      world,
+      { ...shape, isObserved: false, cacheEntriesMax: CACHE_ENTRIES, count: (what) => void counted.push(what) },
+      async (stack) => {
+        const clients = connectAll(stack);
+        const extraActors = consulActors(await stack.startGateways([1, 2]), {});
+        // A learner executes everything, and expires nothing.
+        stack.cluster().desired.wanted.set(stack.cluster().addDatacenter().number, { voter: false });
+        const driver = stack.cluster().drive(stack.cluster().datacenters[0] as SimDatacenter);
+        while (!driver.settled) await pause(world, 100);
+        driver.stopped = true;
+        for (let round = 0; round < ROUNDS; round++) {
+          const during = () => stack.partition(1 + (round % 3), WORK_MS / 3).then(() => pause(world, WORK_MS));
+          const prefix = `${round}/`;
+          await runRound(stack, world.rng.fork(prefix), {
+            prefix,
+            clients,
+            holdings: createHoldings(stack),
+            lock: `${prefix}lock`,
+            keepBackup() {},
+            during,
+            extraActors,
+          });
+          await pause(world, IDLE_MS);
+          const disks = collectionsBelow(stack.cluster().datacenters.map(({ disk }) => disk));
+          const growing = await census.take(disks.add(counted), ROUNDS - 1);
+          if (growing.length > 0) stack.violation(`collections grow with finished work:\n${growing.join("\n")}`);
+        }
+        count("memory: checked");
+      },
+    );
   } finally {
     untune();
+    for (const what of counted) count(what);
   }
   return world;
 }

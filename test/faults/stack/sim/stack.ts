@@ -29,8 +29,11 @@ export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMa
   };
 export type SimStack = Stack & { readonly servers: Servers; cluster(): Cluster; form(): Promise<void> };
 
-/** The workload leaves over a thousand records, and a simulated snapshot transfer takes a round trip for every four (sim/tuning.ts). */
-const JOIN_MS = 300_000;
+/**
+ * The workload leaves some 1,600 records, and a simulated snapshot transfer takes a round trip for every four (sim/tuning.ts). That is 140 s
+ * on the slowest links. An injected loss of a record repeats the transfer, and the changes made meanwhile take time too.
+ */
+const JOIN_MS = 450_000;
 
 const unobserved = { datacenterOpened() {}, onRequest() {}, onReply() {} };
 
