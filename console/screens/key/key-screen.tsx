@@ -1,24 +1,22 @@
 /** One key: its value, history, copies and dependencies. */
 import "./key.css";
 import type { JSX } from "preact";
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
-import { formatBytes } from "../../core/format.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
-import { ConsulFacts } from "../../ui/consul.tsx";
 import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
-import { Badge, ErrorNotice } from "../../ui/notice.tsx";
+import { ErrorNotice } from "../../ui/notice.tsx";
 import { CurlDialog } from "./curl-dialog.tsx";
 import { DatacentersTab } from "./datacenters-tab.tsx";
 import { EditCard } from "./edit-card.tsx";
+import { Facts } from "./facts.tsx";
 import { GraphTab } from "./graph-tab.tsx";
 import { HistoryTab } from "./history-tab.tsx";
 import { draftOf, useDraft } from "./use-draft.ts";
-import { type KeyState, type LiveKey, useKey } from "./use-key.ts";
+import { type KeyState, useKey } from "./use-key.ts";
 import { AbsentCard, ValueCard } from "./value-tab.tsx";
 import { WriteDialog } from "./write-dialog.tsx";
 
@@ -98,41 +96,5 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
         </>
       )}
     </>
-  );
-}
-
-function Facts({ live, state, hasDraft }: { readonly live: LiveKey; readonly state: KeyState; readonly hasDraft: boolean }): JSX.Element {
-  const { may } = useSession();
-  const { value, version, lease } = state;
-  const size = useMemo(() => (value === null ? "–" : formatBytes(fromWire(value).length)), [value]);
-  const consul = useMemo(() => consulValueOf(value), [value]);
-  const leaseText = <span class="bytes">{lease}</span>;
-  return (
-    <dl class="facts">
-      <div>
-        <dt>Version</dt>
-        <dd>{version === 0 ? "–" : version}</dd>
-      </div>
-      <div>
-        <dt>Size</dt>
-        <dd>{size}</dd>
-      </div>
-      <div>
-        <dt>Lease</dt>
-        <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
-      </div>
-      <ConsulFacts header={consul} />
-      <div>
-        <dt>Status</dt>
-        <dd>
-          {live.watch.isLive ? (
-            <Badge tone="good">Live</Badge>
-          ) : (
-            <Badge tone="neutral">{live.watch.error === null ? "Connecting" : "Polling"}</Badge>
-          )}{" "}
-          {hasDraft && <Badge tone="warning">Unsaved draft</Badge>}
-        </dd>
-      </div>
-    </dl>
   );
 }

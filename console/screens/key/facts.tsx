@@ -1,0 +1,55 @@
+/** The facts above the tabs of a key: its version, size, lease and status. */
+import type { JSX } from "preact";
+import { useMemo } from "preact/hooks";
+import { fromWire } from "../../../epoxy-client/src/bytes.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
+import { formatBytes } from "../../core/format.ts";
+import { hrefOf } from "../../core/router.ts";
+import { useSession } from "../../core/session.ts";
+import { ConsulFacts } from "../../ui/consul.tsx";
+import { Badge } from "../../ui/notice.tsx";
+import type { KeyState, LiveKey } from "./use-key.ts";
+
+export function Facts({
+  live,
+  state,
+  hasDraft,
+}: {
+  readonly live: LiveKey;
+  readonly state: KeyState;
+  readonly hasDraft: boolean;
+}): JSX.Element {
+  const { may } = useSession();
+  const { value, version, lease } = state;
+  const size = useMemo(() => (value === null ? "–" : formatBytes(fromWire(value).length)), [value]);
+  const consul = useMemo(() => consulValueOf(value), [value]);
+  const leaseText = <span class="bytes">{lease}</span>;
+  return (
+    <dl class="facts">
+      <div>
+        <dt>Version</dt>
+        <dd>{version === 0 ? "–" : version}</dd>
+      </div>
+      <div>
+        <dt>Size</dt>
+        <dd>{size}</dd>
+      </div>
+      <div>
+        <dt>Lease</dt>
+        <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
+      </div>
+      <ConsulFacts header={consul} />
+      <div>
+        <dt>Status</dt>
+        <dd>
+          {live.watch.isLive ? (
+            <Badge tone="good">Live</Badge>
+          ) : (
+            <Badge tone="neutral">{live.watch.error === null ? "Connecting" : "Polling"}</Badge>
+          )}{" "}
+          {hasDraft && <Badge tone="warning">Unsaved draft</Badge>}
+        </dd>
+      </div>
+    </dl>
+  );
+}
