@@ -56,6 +56,8 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^epoxy get: .*option '--print-value-only/, "`epoxy get KEY` prints only the value."],
   [/^epoxy get: .*option '(-keys|-separator)/, "Use `epoxy list PREFIX --keys-only --delimiter /`."],
   [/^epoxy (get|del): .*(option '--from-key|too many arguments)/, "Epoxy has no key ranges: give one key, or a prefix with --prefix."],
+  [/^epoxy (cp|mv): .*option '--?(r|R|recursive|recurse)'/, "Use --prefix for a folder."],
+  [/^epoxy (cp|mv): .*option '(-f|--force)'/, "Use --overwrite."],
   [/^epoxy get: .*option '--rev/, "Epoxy keeps only the current value of a key."],
   [/^epoxy watch: .*option '--rev/, "Resume with --after POSITION, the id of an event in `epoxy watch --json`."],
   [/^epoxy watch: .*option '--prev-kv/, "Use --previous."],

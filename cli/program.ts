@@ -19,7 +19,19 @@ import { refuseUnknownCommand } from "./unknown-command.ts";
 
 /** The names of commands in other stores. By spelling alone, `set` would suggest `get`. */
 const otherWords = new Map(
-  Object.entries({ set: "put", write: "put", read: "get", rm: "del", ls: "list", keys: "list", count: "list", incr: "add" }),
+  Object.entries({
+    set: "put",
+    write: "put",
+    read: "get",
+    rm: "del",
+    ls: "list",
+    keys: "list",
+    count: "list",
+    incr: "add",
+    copy: "cp",
+    move: "mv",
+    rename: "mv",
+  }),
 );
 
 /** Every command with its options and help. The code of a command is loaded when it runs. */

@@ -1,6 +1,6 @@
 /** Shows and copies what the Consul gateway has stored, in the JSON form of the API (spec/CONSUL.md steps 1 and 2). It also runs in browsers. */
 import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, encodeConsulValue } from "./consul-value.ts";
-import type { EntryBytes } from "./entry-formats.ts";
+import { CONSUL_LOCK_FLAGS, type EntryBytes } from "./entry-formats.ts";
 
 /** `flags` is in decimal, because a JSON number cannot hold 64 bits. */
 export type ConsulHeader = Pick<ConsulValue, "lockIndex" | "session"> & { readonly flags: string };
@@ -21,6 +21,11 @@ export function headerOf({ flags, lockIndex, session }: ConsulValue): ConsulHead
 
 export function describeHeader({ flags, session }: ConsulValue | ConsulHeader): string {
   return `Consul: ${BigInt(flags) === 0n ? "" : `flags ${flags}, `}${session === null ? "not locked" : `locked by session ${session}`}`;
+}
+
+/** Whether a session holds the key, or its flags are those of a lock or semaphore of Consul's client libraries. */
+export function isConsulLock(consul: ConsulValue | null): boolean {
+  return consul !== null && (consul.session !== null || CONSUL_LOCK_FLAGS.includes(consul.flags));
 }
 
 export function isConsulRecord(key: EntryBytes): boolean {

@@ -3,11 +3,12 @@
  * bounded, however many values a file has.
  */
 
-import { createCopyFilter } from "./consul-entries.ts";
+import { createCopyFilter, isConsulRecord } from "./consul-entries.ts";
 import {
   type ConsulEntry,
   checkSize,
   type Entry,
+  type EntryBytes,
   type EntryFormat,
   type EntryLimits,
   etcdNumberOf,
@@ -20,6 +21,7 @@ import {
   isEmpty,
   isObject,
   withoutLineBreaks,
+  withPrefix,
 } from "./entry-formats.ts";
 import { EtcdPages } from "./etcd-pages.ts";
 import { InputError } from "./input-error.ts";
@@ -32,6 +34,8 @@ export type DecodeOptions = {
   readonly format?: EntryFormat | undefined;
   /** Accepts etcd responses that are truncated or have no values. */
   readonly allowIncomplete?: boolean | undefined;
+  /** It is put before every key. */
+  readonly prefix?: EntryBytes | undefined;
 };
 
 /** The number of Consul keys that are remembered to find a key that is in two namespaces. */
@@ -141,7 +145,11 @@ export class EntryDecoder {
     throw new InputError(`it is in the format "${format}", but ${reason} the format "${this.#format}". A file must have one format`);
   }
 
-  #checked(given: Entry): Entry {
+  #checked(inFile: Entry): Entry {
+    const { prefix = "" } = this.#options;
+    // A prefix must not turn a record of the Consul gateway into data, nor an empty key into a valid one.
+    const keepsKey = prefix === "" || isEmpty(inFile.key) || isConsulRecord(inFile.key);
+    const given = keepsKey ? inFile : { ...inFile, key: withPrefix(prefix, inFile.key) };
     const entry = this.#copies.copyOf(given);
     if (entry === null) return { ...given, isLeased: true };
     if (entry.isLeased) this.#counts.leased++;

@@ -49,8 +49,8 @@ export type ConsulEntry = Entry & {
   readonly namespace: string | null;
 };
 
-/** `LockFlagValue` and `SemaphoreFlagValue` of Consul's client libraries, rounded as `JSON.parse` rounds them. */
-const CONSUL_LOCK_FLAGS = [0x2ddccbc058a50c18n, 0xe0f69a2baa414de0n].map(Number);
+/** `LockFlagValue` and `SemaphoreFlagValue` of Consul's client libraries. */
+export const CONSUL_LOCK_FLAGS: readonly bigint[] = [0x2ddccbc058a50c18n, 0xe0f69a2baa414de0n];
 
 /** Decodes an entry of `consul kv export`, or of the HTTP API, which capitalizes its fields. @throws InputError */
 export function fromConsul(fields: Fields): ConsulEntry {
@@ -66,7 +66,8 @@ export function fromConsul(fields: Fields): ConsulEntry {
     isLeased: Boolean(fields["Session"]),
     hasFlags: flags !== 0,
     hasValue: value !== undefined,
-    isLock: CONSUL_LOCK_FLAGS.includes(flags),
+    // `JSON.parse` has rounded the flags.
+    isLock: CONSUL_LOCK_FLAGS.some((each) => Number(each) === flags),
     namespace: namespace || partition ? JSON.stringify([partition || "default", namespace || "default"]) : null,
   };
 }
@@ -88,6 +89,15 @@ export function etcdNumberOf(json: unknown, name: string): number {
 export function checkSize({ key, value }: Entry, { keyBytesMax, valueBytesMax }: EntryLimits): void {
   if (isEmpty(key) || isLarger(key, keyBytesMax)) throw new InputError(`key must be 1 to ${keyBytesMax} bytes, it has ${sizeOf(key)}`);
   if (isLarger(value, valueBytesMax)) throw new InputError(`value has ${sizeOf(value)} bytes, a value at most ${valueBytesMax}`);
+}
+
+export function withPrefix(prefix: EntryBytes, key: EntryBytes): EntryBytes {
+  if (typeof prefix === "string" && typeof key === "string") return prefix + key;
+  const binaryOf = (bytes: EntryBytes) =>
+    typeof bytes === "string"
+      ? Array.from(new TextEncoder().encode(bytes), (byte) => String.fromCharCode(byte)).join("")
+      : atob(bytes.base64);
+  return { base64: btoa(binaryOf(prefix) + binaryOf(key)) };
 }
 
 export function isEmpty(bytes: EntryBytes): boolean {

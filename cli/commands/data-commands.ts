@@ -29,6 +29,7 @@ function checkGet(get: Command): void {
 export function registerDataCommands(program: Command): void {
   registerSingleKeyCommands(program);
   registerManyKeyCommands(program);
+  registerMoveCommands(program);
   registerStreamCommands(program);
 }
 
@@ -123,6 +124,26 @@ function registerManyKeyCommands(program: Command): void {
     .action(async (...all) => (await import("./list.ts")).list(...all));
 }
 
+function registerMoveCommands(program: Command): void {
+  for (const [name, verb] of [
+    ["cp", "copy"],
+    ["mv", "move"],
+  ] as const)
+    withClientOptions(program.command(`${name} <source> <destination>`))
+      .description(`${verb} a key, or all keys with a prefix; exit code 3 if a destination exists or a key is skipped`)
+      .option("--prefix", `${verb} every key that begins with <source>: atomically up to 256 keys, and otherwise page by page`)
+      .option("--overwrite", "replace destinations that exist")
+      .addOption(new Option("--if-absent", "skip the keys whose destination exists").conflicts("overwrite"))
+      .option("--leased", `also ${verb} keys with a lease, which they keep, and overwrite such keys; be sure that none is a lock`)
+      .option("--dry-run", "print what would happen to each key, and change nothing")
+      .option("--base64", "both are given in base64, and keys are shown in it")
+      .addHelpText(
+        "after",
+        `\nLocks are skipped. After an interruption, run the command again.\n\nExamples:\n  epoxy ${name} greeting welcome\n  epoxy ${name} staging/ production/ --prefix --dry-run\n  epoxy ${name} staging/ production/ --prefix --overwrite`,
+      )
+      .action(async (...all) => (await import("./move.ts"))[name](...all));
+}
+
 function registerStreamCommands(program: Command): void {
   const watch = new WatchCommand("watch").copyInheritedSettings(program);
   program.addCommand(watch);
@@ -148,11 +169,13 @@ function registerStreamCommands(program: Command): void {
   withClientOptions(program.command("import <file>"))
     .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")
     .option("--if-absent", "leave keys as they are that exist")
+    .option("--prefix <prefix>", "put this before every key of the file")
+    .option("--base64", "the prefix is given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
     .option("--allow-incomplete", "accept etcd output that is truncated or has no values")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+      "\nExamples:\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
     )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

@@ -1,7 +1,7 @@
 /** `epoxy import FILE`: writes the keys of an export of Epoxy, Consul or etcd. Nothing is written before the whole file was checked. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { fromWire, toShortWire } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/bytes.ts";
 import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
 import { NothingHappened } from "../../epoxy-client/src/errors.ts";
 import type { CommandJson, ResultJson } from "../../epoxy-client/src/types.ts";
@@ -14,14 +14,20 @@ import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts"
 import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { withClient } from "../context.ts";
+import { keyOf, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
-type Options = { readonly ifAbsent?: boolean; readonly format?: EntryFormat; readonly allowIncomplete?: boolean };
+type Options = {
+  readonly ifAbsent?: boolean;
+  readonly format?: EntryFormat;
+  readonly allowIncomplete?: boolean;
+  readonly prefix?: string;
+  readonly base64?: boolean;
+};
 
 /** The maximum number of requests in flight. More would only queue in the datacenter, and delay its other clients. */
 const REQUESTS_MAX = 4;
@@ -37,6 +43,9 @@ const TOO_MANY_REPEATS =
 const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
 export const importKeys = withClient<Options>(async ({ client, options, json: isJson }, [file = "-"]) => {
+  // An unset shell variable must not send the keys to their names in the file, where they would overwrite others.
+  if (options.prefix === "") throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
+  refuseGarbled([options.prefix ?? ""]);
   const source = await openSource(file);
   const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
   const ifAbsent = options.ifAbsent === true;
@@ -92,7 +101,8 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
 
 /** @param warnings receives what cannot be imported, at the end of the file. @throws UsageError, CommandError */
 async function* entriesOf({ name, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
-  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete });
+  const prefix = toWire(keyOf(options.prefix ?? "", options));
+  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
   try {
     for await (const values of jsonValuesOf(uncompressed(read()))) yield values.flatMap((value) => decoder.decode(value));
     warnings.push(...decoder.finish());

@@ -6,7 +6,7 @@ import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
 import { followKey } from "./follow-key.ts";
 import type { Holding, LockHandle } from "./holdings.ts";
 import type { HandleMethod } from "./leases.ts";
-import { limitIn, limitMax, nameBytesMax } from "./lock-keys.ts";
+import { defaultOwner, limitIn, limitMax, nameBytesMax } from "./lock-keys.ts";
 import { type LockStatus, readStatus } from "./lock-status.ts";
 import { createTurns, type TurnOf } from "./lock-turns.ts";
 import { checkOptions, type Names } from "./options.ts";
@@ -65,7 +65,7 @@ export function createElections(parts: Acquirer) {
       checkOptions("lock", options, lockNames);
       if (typeof work !== "function") throw new TypeError("lock needs the function that runs under the lock: lock(name, options, work)");
       const run = async () => {
-        const wanted = { key: wireOf(name, "a key"), value: wireOf(options.owner ?? "locked", "owner"), kind: "lock" } as const;
+        const wanted = { key: wireOf(name, "a key"), value: wireOf(options.owner ?? defaultOwner, "owner"), kind: "lock" } as const;
         const held = await acquireAs(acquirer, wanted, options.limit ?? 1, options);
         try {
           return await work(held);

@@ -8,7 +8,9 @@ export type LockRecord = { readonly owner: WireBytes; readonly limit?: number; r
 
 /** One transaction checks all slots, and may have 512 checks. */
 export const limitMax = 500;
-const keyBytesMax = 1_024;
+/** The value of a lock whose holder gave no owner. */
+export const defaultOwner = "locked";
+export const keyBytesMax = 1_024;
 const digits = { slot: 3, queue: 8 };
 const suffixBytesMax = "/.lock/queue/".length + digits.queue;
 export const nameBytesMax = keyBytesMax - suffixBytesMax;

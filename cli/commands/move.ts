@@ -1,0 +1,108 @@
+/** `epoxy cp` and `epoxy mv`. */
+import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
+import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/move-plan.ts";
+import { InputError } from "../../input/input-error.ts";
+import { type Context, keyOf, withClient } from "../context.ts";
+import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
+import { absence, drained, inBase64, json, line, note, showShort } from "../output.ts";
+import { createWaitLine } from "../wait-line.ts";
+
+type Options = { readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean };
+
+const ADVICE: Partial<Record<SkipReason, string>> = {
+  leased: " If none of them is a lock or a leader's key, give --leased.",
+  exists: " Give --overwrite to replace such destinations, or --if-absent to keep them.",
+  contended: " Run the command again.",
+};
+
+export const cp = withClient<Options>((context, args) => run(context, args, true));
+export const mv = withClient<Options>((context, args) => run(context, args, false));
+
+async function run(context: Context<Options>, [source = "", destination = ""]: readonly string[], isCopy: boolean): Promise<ExitCode> {
+  const { client, options } = context;
+  const move: Move = {
+    from: toWire(keyOf(source, options)),
+    to: toWire(keyOf(destination, options)),
+    isPrefix: options.prefix === true,
+    isCopy,
+    ifExists: options.overwrite ? "overwrite" : options.ifAbsent ? "skip" : "refuse",
+    includesLeased: options.leased === true,
+  };
+  const verb = isCopy ? "copied" : "moved";
+  const preview = await withProgress(context, (say) =>
+    previewMove({ client, move }, async (report, steps) => {
+      if (options.dryRun) await printSteps(context, steps);
+      else if (!report.isAtomic) say(`${totalOf(report)} keys checked`);
+    }),
+  ).catch((error: unknown) => {
+    throw error instanceof InputError ? new UsageError(`${error.message}. Nothing was changed.`) : error;
+  });
+  if (isRefused(move, preview)) {
+    noteSkipped(preview, move, options);
+    throw new CommandError(`no key ${options.dryRun ? "would be" : "was"} ${verb}, because a destination exists`, exit.conditionNotMet);
+  }
+  if (!preview.isAtomic)
+    note(`${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, and other clients see the steps.`);
+  const report = options.dryRun ? preview : await apply(context, move, preview, verb);
+  const { done, overwritten, same, added } = report;
+  if (totalOf(report) === 0 && !move.isPrefix)
+    throw new CommandError(`${absence(keyOf(source, options))}. For a folder, give --prefix`, exit.conditionNotMet);
+  const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${same} were there already` : ""}`;
+  if (context.json) json(report);
+  else line(`${done} keys ${options.dryRun ? "would be " : ""}${verb}${details}`);
+  if (totalOf(report) === 0) note("No key has this prefix.");
+  noteSkipped(report, move, options);
+  if (added > 0) note(`${added} keys were written below the source meanwhile, and are still there. Run the command again.`);
+  const skippedOnRequest = move.ifExists === "skip" ? (report.skipped.exists?.count ?? 0) : 0;
+  return skippedCount(report) + added > skippedOnRequest ? exit.conditionNotMet : exit.done;
+}
+
+async function apply(context: Context<Options>, move: Move, preview: MoveReport, verb: string): Promise<MoveReport> {
+  let done = 0;
+  try {
+    return await withProgress(context, (say) =>
+      applyMove({ client: context.client, move }, preview, (report) => {
+        done = report.done;
+        if (!preview.isAtomic) say(`${totalOf(report)} of ${totalOf(preview)} keys`);
+      }),
+    );
+  } catch (error) {
+    if (error instanceof MoveConflict) throw new CommandError(error.message, exit.conditionNotMet);
+    if (done > 0 || !preview.isAtomic) note(`At least ${done} of ${preview.done} keys were ${verb}. Run the command again to continue.`);
+    throw error instanceof InputError ? new CommandError(error.message) : error;
+  }
+}
+
+async function withProgress<T>({ json: isJson }: Context<Options>, work: (say: (text: string) => void) => Promise<T>): Promise<T> {
+  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  return work((text) => progress?.say(text)).finally(() => progress?.done());
+}
+
+async function printSteps({ options, json: isJson }: Context<Options>, steps: readonly Step[]): Promise<void> {
+  for (const { source, to, outcome } of steps) {
+    const action = isSkipped(outcome) ? `skip:${outcome}` : outcome;
+    if (isJson) json({ action, from: source.key, to });
+    else line([action, nameOf(source.key, options), nameOf(to, options)].join("\t"));
+  }
+  await drained();
+}
+
+function noteSkipped({ skipped }: MoveReport, { ifExists }: Move, options: Options): void {
+  for (const reason of Object.keys(skipped) as SkipReason[]) {
+    const { count = 0, keys = [] } = skipped[reason] ?? {};
+    const advice = reason === "exists" && ifExists === "skip" ? "" : (ADVICE[reason] ?? "");
+    note(`${count} keys skipped: ${skipReasons[reason]}.${advice}`);
+    for (const key of keys) note(`  ${nameOf(key, options)}`);
+    if (count > keys.length) note(`  and ${count - keys.length} more`);
+  }
+}
+
+function nameOf(key: Step["to"], { base64 }: Options): string {
+  return base64 ? inBase64(key) : showShort(key, false);
+}
+
+function totalOf(report: MoveReport): number {
+  return report.done + skippedCount(report);
+}

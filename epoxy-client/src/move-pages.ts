@@ -1,0 +1,94 @@
+/** The reads of `epoxy cp` and `epoxy mv`: the source in pages that fit into one request, and the destination of each key. */
+import { concat, hexOf, utf8Length } from "../../input/bytes.ts";
+import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { InputError } from "../../input/input-error.ts";
+import { fromWire, toWire, type WireBytes } from "./bytes.ts";
+import type { Client } from "./client.ts";
+import { NothingHappened } from "./errors.ts";
+import { keyBytesMax } from "./lock-keys.ts";
+import { type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
+import type { KeyResponse } from "./types.ts";
+
+export type Mover = {
+  readonly client: Pick<Client, "get" | "listAll" | "count" | "propose">;
+  readonly move: Move;
+  readonly signal?: AbortSignal | undefined;
+};
+/** `isWhole`: the source has no other page. */
+export type Page = { readonly pairs: readonly Pair[]; readonly isWhole: boolean };
+
+/** A key takes two commands, and a proposal has at most 512. */
+export const pageKeysMax = 256;
+/** A request has at most 4 MiB, and its results, which repeat the value of each failed check, at most 3.5 MiB. */
+const pageBytesMax = 3.5 * 1024 * 1024;
+/** The reads in flight. Each may return 1 MiB. */
+const readsMax = 64;
+
+/** @throws InputError if a destination is too long */
+export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
+  const { move } = mover;
+  const [fromBytes, toBytes] = [fromWire(move.from).length, fromWire(move.to)];
+  let [pairs, bytes, isWhole] = [[] as Pair[], 0, true];
+  for await (const source of entriesAt(mover, move.from)) {
+    const to = concat([toBytes, fromWire(source.key).subarray(fromBytes)]);
+    if (to.length > keyBytesMax)
+      throw new InputError(`a destination key would have ${to.length} bytes, and a key has at most ${keyBytesMax}: choose a shorter one`);
+    const pair = { source, to: toWire(to) };
+    const largest = txnOf({ ...move, isCopy: false }, [{ ...pair, outcome: "overwrite", version: Number.MAX_SAFE_INTEGER }]);
+    const size = utf8Length(JSON.stringify(largest));
+    if (pairs.length === pageKeysMax || bytes + size > pageBytesMax) {
+      yield { pairs, isWhole: false };
+      [pairs, bytes, isWhole] = [[], 0, false];
+    }
+    pairs.push(pair);
+    bytes += size;
+  }
+  if (pairs.length > 0) yield { pairs, isWhole };
+}
+
+/**
+ * Returns the function that plans the steps of a page. It reads each destination by name, so the cost does not depend on what else the
+ * destination's folder has. With `rereads` it reads the sources too, and drops those that were deleted.
+ */
+export async function createPlanner(mover: Mover): Promise<(pairs: readonly Pair[], rereads: boolean) => Promise<Step[]>> {
+  const { client, move, signal } = mover;
+  const locked = await consulLocksOf(mover);
+  const isLocked = (key: WireBytes) => locked.size > 0 && locked.has(hexOf(fromWire(key)));
+  const plan = async ({ source: listed, to }: Pair, rereads: boolean): Promise<Step[]> => {
+    const [source, destination] = await Promise.all([rereads ? client.get(listed.key, { signal }) : listed, client.get(to, { signal })]);
+    if (source === null) return [];
+    const step = planStep(move, { source, to }, destination);
+    return [isLocked(source.key) || isLocked(to) ? { ...step, outcome: "lock" } : step];
+  };
+  return async (pairs, rereads) => {
+    const steps: Step[] = [];
+    for (let at = 0; at < pairs.length; at += readsMax)
+      steps.push(...(await Promise.all(pairs.slice(at, at + readsMax).map((pair) => plan(pair, rereads)))).flat());
+    return steps;
+  };
+}
+
+/**
+ * The keys, in hex, for which the Consul gateway has a lock record. Their headers do not show a lock-delay, or a lock whose value a native
+ * client has replaced (spec/CONSUL.md steps 4 and 13). A token that may not read the records has only the headers to go by.
+ */
+async function consulLocksOf(mover: Mover): Promise<ReadonlySet<string>> {
+  const records = fromWire(`${CONSUL_PREFIX}locks/`);
+  const locked = new Set<string>();
+  for (const name of [mover.move.from, mover.move.to]) {
+    const record = concat([records, fromWire(name)]);
+    if (record.length > keyBytesMax) continue;
+    try {
+      for await (const { key } of entriesAt(mover, toWire(record))) locked.add(hexOf(fromWire(key).subarray(records.length)));
+    } catch (error) {
+      if (!(error instanceof NothingHappened && error.status === 403)) throw error;
+    }
+  }
+  return locked;
+}
+
+async function* entriesAt({ client, move, signal }: Mover, name: WireBytes): AsyncGenerator<KeyResponse> {
+  if (move.isPrefix) return yield* client.listAll({ prefix: name, read: "linearizable", signal });
+  const found = await client.get(name, { signal });
+  if (found !== null) yield found;
+}

@@ -1,0 +1,152 @@
+/**
+ * Copies or moves a key or a prefix, for `epoxy cp`, `epoxy mv` and the console. It is no method of the client. `previewMove` reads the
+ * whole source and changes nothing. `applyMove` reads it again, so neither holds more than a page. No state is kept between runs: each key
+ * moves in one transaction, and a second run finds only the keys that are left.
+ */
+import { InputError } from "../../input/input-error.ts";
+import { areSame, fromWire, type WireBytes } from "./bytes.ts";
+import { NothingHappened } from "./errors.ts";
+import { keyBytesMax } from "./lock-keys.ts";
+import { createPlanner, type Mover, type Page, pagesOf } from "./move-pages.ts";
+import { isSkipped, type Move, type Outcome, type Pair, type SkipReason, type Step, txnOf } from "./move-plan.ts";
+
+export type MoveReport = {
+  /** The keys that are at their destination, with those that replaced another value and those that were there before. */
+  done: number;
+  overwritten: number;
+  same: number;
+  /** The number of keys that are skipped for each reason, and the first of them. */
+  readonly skipped: { [Reason in SkipReason]?: { count: number; readonly keys: WireBytes[] } };
+  /** The keys that were written below the source's prefix after the move had passed them. */
+  added: number;
+  /** Whether it is one transaction. */
+  isAtomic: boolean;
+};
+/** Called after each page. */
+export type OnPage = (report: MoveReport, steps: readonly Step[]) => unknown;
+
+/** The stored keys do not allow the move, and nothing was changed. */
+export class MoveConflict extends Error {
+  override readonly name = "MoveConflict";
+}
+
+const attemptsMax = 8;
+const namedKeysMax = 10;
+
+/** @throws InputError, RequestError */
+export async function previewMove(mover: Mover, onPage?: OnPage): Promise<MoveReport> {
+  checkNames(mover.move);
+  const plan = await createPlanner(mover);
+  return reportOn(mover, ({ pairs }) => plan(pairs, false), onPage);
+}
+
+/** Whether the move is refused as a whole, because it would have to overwrite a key. */
+export function isRefused(move: Move, preview: MoveReport): boolean {
+  return move.ifExists === "refuse" && preview.skipped.exists !== undefined;
+}
+
+export function skippedCount({ skipped }: MoveReport): number {
+  return Object.values(skipped).reduce((sum, { count }) => sum + count, 0);
+}
+
+/** @throws MoveConflict, and after any number of pages InputError or RequestError. It can then be run again */
+export async function applyMove(mover: Mover, preview: MoveReport, onPage?: OnPage): Promise<MoveReport> {
+  const { client, move, signal } = mover;
+  if (isRefused(move, preview)) throw conflict("a destination exists with another value or lease");
+  const plan = await createPlanner(mover);
+  const write = (page: Page) => {
+    if (preview.isAtomic && !page.isWhole) throw conflict("the keys no longer fit into one transaction");
+    return writePage(mover, page.pairs, preview.isAtomic, plan);
+  };
+  const report = { ...(await reportOn(mover, write, onPage)), isAtomic: preview.isAtomic };
+  if (move.isCopy || !move.isPrefix) return report;
+  const left = await client.count({ prefix: move.from, read: "linearizable", signal });
+  return { ...report, added: Math.max(0, left - skippedCount(report)) };
+}
+
+function checkNames({ from, to, isPrefix }: Move): void {
+  const [source, destination] = [fromWire(from), fromWire(to)];
+  const shared = Math.min(source.length, destination.length);
+  if (isPrefix && source.subarray(0, shared).every((byte, at) => byte === destination[at]))
+    throw new InputError("the prefixes overlap, since one begins with the other: go through a third prefix, in two steps");
+  if (shared === 0 || Math.max(source.length, destination.length) > keyBytesMax)
+    throw new InputError(`the source and the destination must have 1 to ${keyBytesMax} bytes`);
+  if (areSame(from, to)) throw new InputError("the source and the destination are the same key");
+}
+
+async function reportOn(mover: Mover, stepsOf: (page: Page) => Promise<readonly Step[]>, onPage?: OnPage): Promise<MoveReport> {
+  const report: MoveReport = { done: 0, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true };
+  for await (const page of pagesOf(mover)) {
+    const steps = await stepsOf(page);
+    for (const { source, outcome } of steps) count(report, source.key, outcome);
+    report.isAtomic = page.isWhole;
+    await onPage?.(report, steps);
+  }
+  return report;
+}
+
+function count(report: MoveReport, key: WireBytes, outcome: Outcome): void {
+  if (isSkipped(outcome)) {
+    const group = report.skipped[outcome] ?? { count: 0, keys: [] };
+    if (group.count++ < namedKeysMax) group.keys.push(key);
+    report.skipped[outcome] = group;
+    return;
+  }
+  report.done++;
+  if (outcome === "overwrite") report.overwritten++;
+  if (outcome === "same") report.same++;
+}
+
+/**
+ * Optimistic concurrency control: a key whose check fails is read and planned again. Unless the move is atomic, each key has a transaction
+ * of its own within the page's proposal, so that a contended key does not hold up the others.
+ */
+async function writePage(
+  { client, move, signal }: Mover,
+  pairs: readonly Pair[],
+  isAtomic: boolean,
+  plan: Awaited<ReturnType<typeof createPlanner>>,
+): Promise<readonly Step[]> {
+  const settled: Step[] = [];
+  const settle = (steps: readonly Step[], outcome?: SkipReason) =>
+    settled.push(...steps.map((step) => (outcome ? { ...step, outcome } : step)));
+  const isUnchanged = ({ outcome }: Step) => isSkipped(outcome) || (outcome === "same" && move.isCopy && !isAtomic);
+  let pending = await plan(pairs, false);
+  for (let attempt = 1; ; ) {
+    if (isAtomic && move.ifExists === "refuse" && pending.some(({ outcome }) => outcome === "exists"))
+      throw conflict("a destination was written meanwhile");
+    settle(pending.filter(isUnchanged));
+    pending = pending.filter((step) => !isUnchanged(step));
+    if (pending.length === 0) return settled;
+    const groups = isAtomic ? [pending] : pending.map((step) => [step]);
+    const txns = groups.map((steps) => txnOf(move, steps));
+    const response = await client.propose(txns, { signal }).catch((error: unknown) => fullLeaseOf(error, pending));
+    if (typeof response === "string") {
+      pending = pending.map((step) => (step.source.lease === response ? { ...step, outcome: "leaseFull" } : step));
+      continue;
+    }
+    const failed = groups.flatMap((steps, at) => {
+      const result = response.results[at];
+      if (result?.ok === true) settle(steps);
+      else if (result?.error !== "leaseNotFound") return steps;
+      else if (steps.length === 1) settle(steps, "leaseEnded");
+      else throw conflict("the lease of a key has ended, or is from before a restore");
+      return [];
+    });
+    if (attempt++ < attemptsMax) pending = await plan(failed, true);
+    else if (isAtomic && failed.length > 0) throw conflict(`a key changed during each of ${attemptsMax} attempts`);
+    else return [...settled, ...failed.map((step): Step => ({ ...step, outcome: "contended" }))];
+  }
+}
+
+/** The lease that a request was refused for, by spec/LEASES.md step 3a. Only the message names it. @throws any other error */
+function fullLeaseOf(error: unknown, steps: readonly Step[]): string {
+  const message = error instanceof NothingHappened && error.status === 413 ? error.message : "";
+  const lease = steps.map(({ source }) => source.lease).find((each) => each !== undefined && message.includes(each));
+  if (lease === undefined) throw error;
+  return lease;
+}
+
+function conflict(cause: string): MoveConflict {
+  return new MoveConflict(`${cause}, so nothing was changed: try again`);
+}
