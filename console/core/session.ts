@@ -13,6 +13,8 @@ export type Session = SessionView & {
   readonly client: Client;
   /** Whether the token has this scope for the key, or for all keys with the prefix. Routes without a key need it for all keys. */
   may(scope: Scope, keyOrPrefix?: WireBytes): boolean;
+  /** Whether the token may write any keys, such as the destination of a copy. */
+  readonly mayWriteSome: boolean;
   /** Calls a route for which the client has no method. @throws RequestError */
   get<T>(path: string, query?: Readonly<Record<string, WireBytes | undefined>>, signal?: AbortSignal): Promise<T>;
 };
@@ -54,7 +56,7 @@ export async function openSession(token: string | null): Promise<Session> {
     const view = await get<SessionView>("/console/session");
     const may: Session["may"] = (wanted, keyOrPrefix = "") =>
       view.permissions.some(({ scope, prefix }) => SCOPES.indexOf(scope) >= SCOPES.indexOf(wanted) && startsWith(keyOrPrefix, prefix));
-    return { ...view, client, may, get };
+    return { ...view, client, may, mayWriteSome: view.permissions.some(({ scope }) => scope !== "read"), get };
   } catch (error) {
     void client.close();
     throw error;

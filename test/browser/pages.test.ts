@@ -7,6 +7,7 @@ import "./one-cluster/temporal-ui.ts";
 import "./one-cluster/console/frame.ts";
 import "./one-cluster/console/faults.ts";
 import "./one-cluster/console/keys.ts";
+import "./one-cluster/console/move.ts";
 import "./one-cluster/console/changes.ts";
 import "./one-cluster/console/key.ts";
 import "./one-cluster/console/exact-text.ts";

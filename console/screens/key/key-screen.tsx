@@ -1,6 +1,6 @@
 /** One key: its value, history, copies and dependencies. */
 import "./key.css";
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
@@ -8,7 +8,8 @@ import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { Empty, PageHeader, Tabs } from "../../ui/layout.tsx";
-import { ErrorNotice } from "../../ui/notice.tsx";
+import { MoveDialog } from "../../ui/move-dialog.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { CurlDialog } from "./curl-dialog.tsx";
 import { DatacentersTab } from "./datacenters-tab.tsx";
 import { EditCard } from "./edit-card.tsx";
@@ -32,14 +33,20 @@ export function KeyScreen({ route }: { readonly route: Route }): JSX.Element {
 }
 
 function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Route }): JSX.Element {
-  const mayWrite = useSession().may("write", name);
+  const { may, mayWriteSome } = useSession();
+  const mayWrite = may("write", name);
   const live = useKey(name);
   const [draft, setDraft] = useDraft(name);
-  const [dialog, setDialog] = useState<"curl" | "delete" | null>(null);
+  const [dialog, setDialog] = useState<"curl" | "move" | "delete" | null>(null);
+  const [moved, setMoved] = useState<ComponentChildren>(null);
   const { state } = live;
   const tab = Object.keys(TABS).find((each) => each === textParameter(route, "tab")) ?? "";
   const tabs = Object.entries(TABS).map(([id, label]) => ({ label, href: hrefOf("key", { key: name, tab: id }), isCurrent: id === tab }));
   const close = (): void => setDialog(null);
+  const finishMove = (message: ComponentChildren): void => {
+    close();
+    setMoved(message);
+  };
   const edit = (): void => setDraft(draftOf(state as KeyState));
   const editButton = useRef<HTMLButtonElement>(null);
   const wasEditing = useRef(false);
@@ -59,6 +66,11 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
       <button type="button" onClick={() => setDialog("curl")}>
         Copy as curl
       </button>
+      {mayWriteSome && state.value !== null && draft === null && (
+        <button type="button" onClick={() => setDialog("move")}>
+          Copy or move
+        </button>
+      )}
       {mayChange && (
         <button type="button" class="danger" onClick={() => setDialog("delete")}>
           Delete
@@ -71,6 +83,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
       <Breadcrumbs prefix={fromBinary(binaryOf(name).replace(/(?<![^/])[^/]+$/, ""))} isCurrent={false} />
       <PageHeader title={labelOf(name, TITLE_CHARACTERS_MAX)} actions={actions} />
       <ErrorNotice error={live.error} />
+      {moved !== null && <Notice tone="good">{moved}</Notice>}
       {state === undefined && live.error === null && <Empty>Loading…</Empty>}
       {state !== undefined && (
         <>
@@ -92,6 +105,7 @@ function OneKey({ name, route }: { readonly name: WireBytes; readonly route: Rou
           {tab === "datacenters" && <DatacentersTab name={name} />}
           {tab === "dependencies" && <GraphTab name={name} />}
           {dialog === "curl" && <CurlDialog live={live} state={state} onClose={close} />}
+          {dialog === "move" && <MoveDialog from={name} isPrefix={false} onClose={close} onDone={finishMove} />}
           {dialog === "delete" && <WriteDialog live={live} base={state} value={null} verb="Delete" onClose={close} onWritten={close} />}
         </>
       )}

@@ -4,10 +4,11 @@ import { labelOf } from "../../core/bytes.ts";
 import { formatCount, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
+import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
-import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 type CountPage = { readonly count: number; readonly cursor: string | null };
 

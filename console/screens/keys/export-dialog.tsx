@@ -9,9 +9,10 @@ import { saveFile } from "../../core/download.ts";
 import { formatBytes, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
+import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice } from "../../ui/notice.tsx";
-import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 /** The browser holds the whole file until it is saved. */
 const EXPORT_BYTES_MAX = 256 * 1024 * 1024;

@@ -8,11 +8,12 @@ import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes, formatCount, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
+import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import { ALLOW_INCOMPLETE, IMPORT_BYTES_MAX, type ImportOptions, type ImportPlan } from "./import-plan.ts";
-import { type PrefixDialogProps, useCloseSignal } from "./prefix-dialog.ts";
+import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 /** `choice` counts the files that were chosen, since two of them may have the same name. */
 type Fields = ImportOptions & { readonly file: File | undefined; readonly choice: number; readonly overwrites: boolean };
@@ -27,9 +28,10 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     choice: 0,
     format: undefined,
     allowIncomplete: false,
+    prefix: "",
     overwrites: false,
   });
-  const { file, choice, format, allowIncomplete, overwrites } = fields;
+  const { file, choice, format, allowIncomplete, prefix, overwrites } = fields;
   const [done, setDone] = useState(0);
   const { isBusy, error, run } = useAction();
   const read = async (signal: AbortSignal): Promise<ImportPlan | undefined> => {
@@ -38,9 +40,9 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       // An upgrade of the server renames the chunks.
       throw new Error("the code for imports could not be loaded: check the connection, and reload the page", { cause });
     });
-    return readImport(file, { format, allowIncomplete, signal, mayWrite: (key) => may("write", key) });
+    return readImport(file, { format, allowIncomplete, prefix, signal, mayWrite: (key) => may("write", key) });
   };
-  const plan = useLoad(read, [choice, format, allowIncomplete]);
+  const plan = useLoad(read, [choice, format, allowIncomplete, prefix]);
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
     setDone(0);
@@ -71,7 +73,7 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
     >
       <p class="muted">
         An export of Epoxy, Consul or etcd, plain or gzipped, with up to {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use{" "}
-        <code>epoxy import</code>. Keys get the names that they have in the file.
+        <code>epoxy import</code>. Keys get the names that they have in the file, after the prefix if you give one.
       </p>
       <ImportFields fields={fields} isDisabled={isBusy} onChange={(change) => setFields((last) => ({ ...last, ...change }))} />
       {overwrites && (
@@ -108,6 +110,10 @@ function ImportFields({ fields, isDisabled, onChange }: FieldsProps): JSX.Elemen
             <option key={format}>{format}</option>
           ))}
         </select>
+      </label>
+      <label class="field">
+        Prefix for all keys
+        <input class="bytes" autocomplete="off" autocapitalize="off" onInput={(e) => onChange({ prefix: e.currentTarget.value })} />
       </label>
       <label>
         <input type="checkbox" onChange={(e) => onChange({ overwrites: e.currentTarget.checked })} /> Overwrite keys that exist

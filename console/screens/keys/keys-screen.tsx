@@ -7,6 +7,7 @@ import { hrefOf, navigate, type Route, textParameter } from "../../core/router.t
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { PageHeader } from "../../ui/layout.tsx";
+import { MoveDialog } from "../../ui/move-dialog.tsx";
 import { Notice } from "../../ui/notice.tsx";
 import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
 import { CreateDialog } from "./create-dialog.tsx";
@@ -14,12 +15,14 @@ import { DeleteDialog } from "./delete-dialog.tsx";
 import { ExportDialog } from "./export-dialog.tsx";
 import { Folder } from "./folder.tsx";
 import { ImportDialog } from "./import-dialog.tsx";
+import type { PrefixDialogProps } from "./prefix-dialog.ts";
 import { Search } from "./search.tsx";
 
-const DIALOGS = { create: CreateDialog, import: ImportDialog, export: ExportDialog, delete: DeleteDialog };
+const MovePrefixDialog = ({ prefix, ...rest }: PrefixDialogProps): JSX.Element => <MoveDialog from={prefix} isPrefix {...rest} />;
+const DIALOGS = { move: MovePrefixDialog, create: CreateDialog, import: ImportDialog, export: ExportDialog, delete: DeleteDialog };
 
 export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
-  const { may } = useSession();
+  const { may, mayWriteSome } = useSession();
   const prefix = usePrefix(route);
   const place = { prefix, search: textParameter(route, "search"), cursor: textParameter(route, "cursor") };
   const [dialog, setDialog] = useState<keyof typeof DIALOGS | null>(null);
@@ -50,6 +53,7 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
   const actions = (
     <>
       {may("write", prefix) && prefix !== "" && button("delete", "Delete prefix", "danger")}
+      {mayWriteSome && prefix !== "" && button("move", "Copy or move")}
       {button("export", "Export")}
       {may("write", prefix) && button("import", "Import")}
       {may("write", prefix) && button("create", "Create key", "primary")}

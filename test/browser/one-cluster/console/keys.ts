@@ -238,11 +238,11 @@ describe("the console's keys", { skip: noBrowser }, () => {
     const actions = () => shown.page.$$eval(".page-header button", (all) => all.map((button) => button.textContent));
     await shown.press("shared/", "link");
     await shown.sees("There are no keys here");
-    assert.deepEqual(await actions(), ["Export"]);
+    assert.deepEqual(await actions(), ["Copy or move", "Export"]);
     await shown.press("All keys", "link");
     await shown.press("team/a/", "link");
     await shown.sees("There are no keys here");
-    assert.deepEqual(await actions(), ["Delete prefix", "Export", "Import", "Create key"]);
+    assert.deepEqual(await actions(), ["Delete prefix", "Copy or move", "Export", "Import", "Create key"]);
     await shown.checkLooks("keys-empty");
     const file = join(folderFor(t), "keys.jsonl");
     writeFileSync(file, '{"key":"team/a/1","value":""}\n{"key":"shared/1","value":""}\n');

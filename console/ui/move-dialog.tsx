@@ -1,0 +1,182 @@
+/** Copies or moves a key or a prefix, as `epoxy cp` and `epoxy mv` do. It shows a preview before it changes anything. */
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
+import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/move-plan.ts";
+import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
+import { formatCount, plural } from "../core/format.ts";
+import { hrefOf } from "../core/router.ts";
+import { useSession } from "../core/session.ts";
+import { useAction } from "../core/use-action.ts";
+import { useCloseSignal } from "../core/use-close-signal.ts";
+import { Dialog } from "./dialog.tsx";
+import { ErrorNotice, Notice } from "./notice.tsx";
+
+type Props = { readonly from: WireBytes; readonly isPrefix: boolean; onClose(): void; onDone(message: ComponentChildren): void };
+type Fields = Pick<Move, "isCopy" | "ifExists" | "includesLeased"> & { readonly to: string };
+
+const IF_EXISTS = { refuse: "Change nothing", skip: "Skip that key", overwrite: "Overwrite it" };
+
+export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Element {
+  const { client, may } = useSession();
+  const signal = useCloseSignal();
+  const mayMove = may("write", from);
+  // A text field cannot hold every key.
+  const [fields, setFields] = useState<Fields>({
+    to: lineOf(from) === from ? from : "",
+    isCopy: !mayMove,
+    ifExists: "refuse",
+    includesLeased: false,
+  });
+  const [preview, setPreview] = useState<MoveReport | null>(null);
+  const [result, setResult] = useState<MoveReport | null>(null);
+  const [keysSeen, setKeysSeen] = useState(0);
+  const { isBusy, error, run } = useAction();
+  const move = { ...fields, from, isPrefix };
+  const [verb, doing, did] = fields.isCopy ? ["Copy", "Copying", "Copied"] : ["Move", "Moving", "Moved"];
+  const onPage = (report: MoveReport): void => setKeysSeen(report.done + skippedCount(report));
+  const summaryOf = ({ done }: MoveReport) => (
+    <>
+      {did} {plural(done, "key")} to{" "}
+      <a class="bytes" href={isPrefix ? hrefOf("keys", { prefix: move.to }) : hrefOf("key", { key: move.to })}>
+        {labelOf(move.to, 100)}
+      </a>
+      .
+    </>
+  );
+  const proceed = async (): Promise<void> => {
+    setKeysSeen(0);
+    if (!may("write", move.to)) throw new Error("this token may not write the destination");
+    if (preview === null) return setPreview(await previewMove({ client, move, signal }, onPage));
+    const report = await applyMove({ client, move, signal }, preview, onPage);
+    if (skippedCount(report) + report.added === 0) onDone(summaryOf(report));
+    else setResult(report);
+  };
+  const change = (changed: Partial<Fields>): void => {
+    setFields((last) => ({ ...last, ...changed }));
+    setPreview(null);
+  };
+  const title = `Copy or move a ${isPrefix ? "prefix" : "key"}`;
+  if (result !== null)
+    return (
+      <Dialog title={title} closeLabel="Close" onClose={() => onDone(summaryOf(result))}>
+        <Notice tone="good">{summaryOf(result)}</Notice>
+        <Skipped report={result} />
+      </Dialog>
+    );
+  const isWriting = isBusy && preview !== null;
+  const canProceed = preview === null || (preview.done > 0 && !isRefused(move, preview));
+  const submit = (
+    <button type="submit" class="primary" disabled={isBusy || !canProceed}>
+      {preview === null ? "Preview" : `${verb} ${plural(preview.done, "key")}`}
+    </button>
+  );
+  const stop = (): void => onDone(`Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`);
+  return (
+    <Dialog
+      title={title}
+      closeLabel={isWriting ? "Stop" : "Cancel"}
+      onClose={isWriting ? stop : onClose}
+      onSubmit={() => canProceed && run(proceed)}
+      actions={submit}
+    >
+      <p>
+        From <span class="bytes">{labelOf(from, 300)}</span>
+      </p>
+      <MoveFields fields={fields} mayMove={mayMove} isDisabled={isBusy} onChange={change} />
+      {preview !== null && <Preview move={move} report={preview} />}
+      {isBusy && <p role="status">{`${isWriting ? doing : "Checking"}… ${plural(keysSeen, "key")} so far`}</p>}
+      <ErrorNotice error={error} />
+      {error !== null && !isBusy && preview?.isAtomic === false && (
+        <p>It is safe to start again, which continues with the keys that are left.</p>
+      )}
+    </Dialog>
+  );
+}
+
+type FieldsProps = {
+  readonly fields: Fields;
+  readonly mayMove: boolean;
+  readonly isDisabled: boolean;
+  onChange(change: Partial<Fields>): void;
+};
+
+function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsProps): JSX.Element {
+  return (
+    <fieldset class="stack" disabled={isDisabled}>
+      <label class="field">
+        Destination
+        <input
+          class="bytes"
+          required
+          autocomplete="off"
+          autocapitalize="off"
+          value={to}
+          onInput={(e) => onChange({ to: e.currentTarget.value })}
+        />
+      </label>
+      {hasHiddenCharacters(to) && (
+        <Notice tone="warning">
+          The destination has spaces or characters that are easy to overlook: <span class="bytes">{labelOf(to)}</span>
+        </Notice>
+      )}
+      <label class="field">
+        Action
+        <select onChange={(e) => onChange({ isCopy: e.currentTarget.value === "Copy" })}>
+          {mayMove && <option>Move</option>}
+          <option>Copy</option>
+        </select>
+      </label>
+      <label class="field">
+        If a destination exists
+        <select onChange={(e) => onChange({ ifExists: e.currentTarget.value as Move["ifExists"] })}>
+          {Object.entries(IF_EXISTS).map(([value, label]) => (
+            <option key={value} value={value}>
+              {label}
+            </option>
+          ))}
+        </select>
+      </label>
+      <label>
+        <input type="checkbox" onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })} /> Include keys with a lease. None of
+        them is a lock.
+      </label>
+    </fieldset>
+  );
+}
+
+function Preview({ move, report }: { readonly move: Move; readonly report: MoveReport }): JSX.Element {
+  const { done, overwritten, isAtomic } = report;
+  const verb = move.isCopy ? "copied" : "moved";
+  const how = isAtomic ? "in one transaction." : "page by page. This is not atomic, so other clients see the steps.";
+  const isPossible = done > 0 && !isRefused(move, report);
+  return (
+    <>
+      <Notice tone={isPossible && isAtomic && overwritten === 0 ? "neutral" : "warning"}>
+        {isPossible ? `${plural(done, "key")} will be ${verb} ${how}` : `No key can be ${verb}.`}
+        {overwritten > 0 && <strong> {plural(overwritten, "existing key")} will be overwritten.</strong>}
+      </Notice>
+      <Skipped report={report} />
+    </>
+  );
+}
+
+function Skipped({ report: { skipped, added } }: { readonly report: MoveReport }): JSX.Element {
+  return (
+    <>
+      {Object.entries(skipped).map(([reason, { count, keys }]) => (
+        <Notice key={reason} tone="warning">
+          {plural(count, "key")} skipped: {skipReasons[reason as SkipReason]}.
+          {keys.map((key) => (
+            <p key={binaryOf(key)} class="bytes">
+              {labelOf(key, 100)}
+            </p>
+          ))}
+          {count > keys.length && <p>and {formatCount(count - keys.length)} more</p>}
+        </Notice>
+      ))}
+      {added > 0 && <Notice tone="warning">The source has {plural(added, "key")} more, written meanwhile. Move it again.</Notice>}
+    </>
+  );
+}
