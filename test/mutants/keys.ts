@@ -1,6 +1,6 @@
 import { type Mutant, mutant } from "./mutant.ts";
 
-/** spec/KEYS.md: each mutant omits a rule about idempotency keys or previous values. */
+/** Each mutant omits a rule of spec/KEYS.md about idempotency keys or previous values, or a safeguard of `epoxy mv`. */
 export const keys: readonly Mutant[] = [
   mutant(
     "idempotency records expire an hour early",
@@ -43,5 +43,103 @@ export const keys: readonly Mutant[] = [
     "bytes += previousWeight(change);",
     "",
     "proposals/large-changes: a backlog",
+  ),
+  mutant(
+    "a move does not check the version of its source",
+    "epoxy-client/src/move-plan.ts",
+    "const checksSources = !isCopy || steps.length > 1;",
+    "const checksSources = false;",
+    "client/move.slow: a source that changes",
+  ),
+  mutant(
+    "a move does not check that its destination is still absent",
+    "epoxy-client/src/move-plan.ts",
+    "{ key: to, expectOneOf: [null] }",
+    "{ key: to, expectNoneOf: [{ version: 2 ** 40 }] }",
+    "client/move.slow: a destination that is written meanwhile",
+  ),
+  mutant(
+    "a move does not check the version of an existing destination",
+    "epoxy-client/src/move-plan.ts",
+    "{ key: to, expectVersion: version }",
+    "{ key: to, expectNoneOf: [null] }",
+    "client/move.slow: an equal destination",
+  ),
+  mutant(
+    "a moved key loses its lease",
+    "epoxy-client/src/move-plan.ts",
+    ", ...(lease && { lease })",
+    "",
+    "client/move.slow: move only on request",
+  ),
+  mutant(
+    "a move takes keys with a lease unasked",
+    "epoxy-client/src/move-plan.ts",
+    "!move.includesLeased && ",
+    "false && ",
+    "client/move.slow: held locks",
+  ),
+  mutant(
+    "a move takes a destination with another lease for a copy",
+    "epoxy-client/src/move-plan.ts",
+    "destination.lease === source.lease && ",
+    "",
+    "client/move.slow: move only on request",
+  ),
+  mutant(
+    "a move takes the marker of a semaphore",
+    "epoxy-client/src/move-plan.ts",
+    " || limitIn(value) !== null",
+    "",
+    "client/move.slow: held locks",
+  ),
+  mutant(
+    "a move overwrites a lock",
+    "epoxy-client/src/move-plan.ts",
+    " || (destination !== null && isLock(destination))",
+    "",
+    "client/move.slow: held locks",
+  ),
+  mutant(
+    "a move takes a key that a Consul session holds",
+    "epoxy-client/src/move-plan.ts",
+    " || isConsulLock(consulValueOf(value))",
+    "",
+    "client/move.slow: the Consul gateway",
+  ),
+  mutant(
+    "a move ignores the lock records of the Consul gateway",
+    "epoxy-client/src/move-pages.ts",
+    "isLocked(source.key) || isLocked(to)",
+    "false",
+    "client/move.slow: the Consul gateway",
+  ),
+  mutant(
+    "a page of a move has no bound in bytes",
+    "epoxy-client/src/move-pages.ts",
+    " || bytes + size > pageBytesMax",
+    "",
+    "client/move.slow: values of 1 MiB",
+  ),
+  mutant(
+    "a move accepts overlapping prefixes",
+    "epoxy-client/src/move.ts",
+    "if (isPrefix && source",
+    "if (false && source",
+    "client/move.slow: overlapping prefixes",
+  ),
+  mutant(
+    "a small move has a transaction for each key",
+    "epoxy-client/src/move.ts",
+    "isAtomic ? [pending] : ",
+    "false ? [pending] : ",
+    "client/move.slow: never stops changing",
+  ),
+  mutant(
+    "a move that was announced as atomic goes on in pages",
+    "epoxy-client/src/move.ts",
+    "preview.isAtomic && !page.isWhole",
+    "false",
+    "client/move.slow: announced as atomic",
   ),
 ];

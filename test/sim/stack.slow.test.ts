@@ -14,6 +14,8 @@ test("the real client, routes and replicas keep their promises under faults", as
     "burst: fail",
     "burst: info",
     "deletePrefix: ok",
+    "atomic move: ok",
+    "paged move: ok",
     "lock: handover",
     "lease: ended during an update",
     "cache: checked",

@@ -11,6 +11,7 @@ import { history } from "./workload/history.ts";
 import { createHoldings, type Holdings } from "./workload/holdings.ts";
 import { leases } from "./workload/leases.ts";
 import { brokenLocks, contenders, handovers } from "./workload/locks.ts";
+import { moves } from "./workload/moves.ts";
 import { outcomes } from "./workload/outcomes.ts";
 import { bulk, prefixes } from "./workload/prefixes.ts";
 import { queuers } from "./workload/semaphores.ts";
@@ -102,6 +103,7 @@ export async function runRound(
     broken: brokenLocks(holdings),
     backups: backups(keepBackup),
     boundedReads,
+    moves,
     ...extraActors,
   };
   const stop = new AbortController();
