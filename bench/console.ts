@@ -7,11 +7,12 @@ import { launch, type Page } from "puppeteer-core";
 import { startBenchCluster } from "../cli/bench/local-cluster.ts";
 import { integer } from "../cli/context.ts";
 import { CommandError } from "../cli/exit.ts";
-import { type Client, createClient } from "../epoxy-client/src/client.ts";
+import { createClient } from "../epoxy-client/src/client.ts";
 import { readOptions } from "../scripts/options.mjs";
 import { findChromium } from "../scripts/tools.mjs";
 import { describeHardware, formatNumber, formatSpread } from "./paired/report.ts";
 import { runBenchmark, withScope } from "./paired/run.ts";
+import { keyOf, value, writeKeys } from "./write-keys.ts";
 
 /** `shows` is a text that the view has only when it is complete. */
 type View = { readonly name: string; readonly hash: string; readonly shows: string };
@@ -21,28 +22,16 @@ const options = readOptions(import.meta.url, {
   rounds: { type: "string", default: "5" },
   port: { type: "string", default: "17900" },
 });
-const keysTogether = 500;
-const value = "v".repeat(100);
-
-function keyOf(number: number): string {
-  return `actors/${`${number}`.padStart(9, "0")}`;
-}
+const prefix = "actors/";
 
 function viewsOf(keys: number): readonly View[] {
-  const last = keyOf(keys - 1);
+  const last = keyOf(prefix, keys - 1);
   return [
     { name: "the top folder", hash: "#/keys", shows: "1 folder and 0 keys" },
     { name: "the folder with all keys", hash: "#/keys?prefix=actors/", shows: "100 keys on this page" },
     { name: "one key", hash: `#/key?key=${last}`, shows: value },
     { name: "a search of all names", hash: `#/keys?search=${last}`, shows: "Found 1 key among" },
   ];
-}
-
-async function writeKeys(client: Client, from: number, to: number): Promise<void> {
-  for (let first = from; first < to; first += keysTogether) {
-    const keys = Array.from({ length: Math.min(keysTogether, to - first) }, (_, i) => keyOf(first + i));
-    await client.propose(keys.map((key) => ({ kind: "set", key, value })));
-  }
 }
 
 async function secondsToOpen(page: Page, api: string, { hash, shows }: View): Promise<number> {
@@ -71,7 +60,7 @@ await runBenchmark((signal) =>
     const client = createClient({ endpoints: [api] });
     let written = 0;
     for (const keys of sizes.toSorted((one, other) => one - other)) {
-      await writeKeys(client, written, keys);
+      await writeKeys(client, prefix, written, keys);
       written = keys;
       for (const view of viewsOf(keys)) {
         const seconds: number[] = [];

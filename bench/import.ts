@@ -3,14 +3,13 @@
  * of 100 bytes, and the most memory that the command has.
  *   --keys N,N  one import of new keys for each, and its export; default 100000,1000000    --port N  the first of some hundred; default 17900
  */
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { createWriteStream, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createWriteStream, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startBenchCluster } from "../cli/bench/local-cluster.ts";
-import { launcher } from "../cli/package-root.ts";
 import { readOptions } from "../scripts/options.mjs";
+import { runEpoxy } from "./run-epoxy.ts";
 
 const options = readOptions(import.meta.url, {
   keys: { type: "string", default: "100000,1000000" },
@@ -30,32 +29,6 @@ async function writeKeys(file: string, prefix: string, count: number): Promise<v
   await once(out, "finish");
 }
 
-/** The peak resident memory of the process, or 0 if the system does not report it. */
-function peakMiBOf(pid: number | undefined): number {
-  try {
-    return Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024);
-  } catch {
-    return 0;
-  }
-}
-
-async function run(...args: readonly string[]): Promise<{ readonly seconds: number; readonly peakMiB: number }> {
-  const startMs = performance.now();
-  const child = spawn(process.execPath, [launcher, ...args], { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
-  child.stderr.on("data", (text) => {
-    said += text;
-  });
-  let peakMiB = 0;
-  const looking = setInterval(() => {
-    peakMiB = Math.max(peakMiB, peakMiBOf(child.pid));
-  }, 20);
-  const [code] = await once(child, "exit");
-  clearInterval(looking);
-  if (code !== 0) throw new Error(`epoxy ${args[0]}: ${said}`);
-  return { seconds: (performance.now() - startMs) / 1_000, peakMiB };
-}
-
 const folder = mkdtempSync(join(tmpdir(), "epoxy-bench-import-"));
 const cluster = await startBenchCluster(3, Number(options.port));
 try {
@@ -65,10 +38,10 @@ try {
     const prefix = `import/${round}/`;
     await writeKeys(file, prefix, count);
     const before = cluster.cpuSeconds();
-    const imported = await run("import", file, "--api", api);
+    const imported = await runEpoxy("import", file, "--api", api);
     const after = cluster.cpuSeconds();
     const cpu = before === null || after === null ? "unknown" : `${Math.round(((after - before) * 1e6) / count)} us`;
-    const exported = await run("export", prefix, "--api", api);
+    const exported = await runEpoxy("export", prefix, "--api", api);
     if (round === 0) continue;
     const summaries = Object.entries({ import: imported, export: exported }).map(
       ([name, { seconds, peakMiB }]) => `${name} ${Math.round(count / seconds)} a second, ${peakMiB} MiB`,

@@ -1,0 +1,64 @@
+/**
+ * `npm run bench -- everyday`: the time and the memory of everyday commands, on one datacenter with Redis and values of 100 bytes. The
+ * commands on a small folder should cost the same at every size, and the memory of none should grow with the number of keys.
+ *   --keys N,N  the sizes of the large folder; default 100000,1000000    --port N  default 17900
+ */
+import { type BenchCluster, startBenchCluster } from "../cli/bench/local-cluster.ts";
+import { integer } from "../cli/context.ts";
+import { createClient } from "../epoxy-client/src/client.ts";
+import { readOptions } from "../scripts/options.mjs";
+import { describeHardware, formatNumber } from "./paired/report.ts";
+import { runBenchmark, withScope } from "./paired/run.ts";
+import { runEpoxy } from "./run-epoxy.ts";
+import { writeKeys } from "./write-keys.ts";
+
+/** `prints` is a text that the output must have. */
+type Case = { readonly args: string; readonly prints: string };
+
+const options = readOptions(import.meta.url, {
+  keys: { type: "string", default: "100000,1000000" },
+  port: { type: "string", default: "17900" },
+});
+const smallKeys = 1_000;
+
+/** The cases run in this order, on the folders `small` and `large`. Each size has new ones, beside those of the sizes before. */
+function casesOf(small: string, large: string, keys: number): readonly Case[] {
+  return [
+    { args: `cp ${small} ${large}copy/ --prefix`, prints: `${smallKeys} keys copied` },
+    { args: `mv ${large}copy/ moved/${small} --prefix`, prints: `${smallKeys} keys moved` },
+    { args: `mv ${large} moved/${large} --prefix --dry-run`, prints: `${keys} keys would be moved` },
+    { args: `mv ${large} moved/${large} --prefix`, prints: `${keys} keys moved` },
+  ];
+}
+
+async function measure(cluster: BenchCluster, { args, prints }: Case): Promise<string> {
+  const [cpuBefore, serverMiB] = [cluster.cpuSeconds(), Math.max(...cluster.rssMiB())];
+  let serverPeakMiB = serverMiB;
+  const sampling = setInterval(() => {
+    serverPeakMiB = Math.max(serverPeakMiB, ...cluster.rssMiB());
+  }, 100);
+  const { seconds, peakMiB, tail } = await runEpoxy(...args.split(" "), "--api", cluster.apis[0] as string).finally(() =>
+    clearInterval(sampling),
+  );
+  if (!tail.includes(prints)) throw new Error(`epoxy ${args} did not print "${prints}": ${tail}`);
+  const cpu = cpuBefore === null ? "unknown" : `${formatNumber((cluster.cpuSeconds() ?? 0) - cpuBefore, 1)} s`;
+  const memory = `command ${peakMiB} MiB, server ${formatNumber(serverMiB)} to ${formatNumber(serverPeakMiB)} MiB`;
+  return `${formatNumber(seconds, 1)} s, CPU of server and Redis ${cpu}, ${memory}`;
+}
+
+await runBenchmark((signal) =>
+  withScope(signal, async (scope) => {
+    const sizes = options.keys.split(",").map((size) => integer("--keys", size, { min: 1, max: 100_000_000 }));
+    const port = integer("--port", options.port, { min: 1_024, max: 65_400 });
+    console.log(describeHardware());
+    const cluster = await scope.acquire(startBenchCluster(1, port), (started) => started.stop());
+    const client = createClient({ endpoints: cluster.apis });
+    for (const [round, keys] of sizes.entries()) {
+      const [small, large] = [`small${round}/`, `large${round}/`];
+      await writeKeys(client, small, 0, smallKeys);
+      await writeKeys(client, large, 0, keys);
+      for (const each of casesOf(small, large, keys))
+        console.log(`${formatNumber(keys)} keys, epoxy ${each.args}: ${await measure(cluster, each)}`);
+    }
+  }),
+);
