@@ -104,8 +104,9 @@ export type ReplicaReport = {
   readonly deletedKeys: TombstoneCount | null;
   /** The number of keys that the last scan for tombstones saw. Null before the first, and with a store that needs no such scan. */
   readonly keys: number | null;
-  /** The number of leases that this process times. A worker times none. */
+  /** The number of leases that this process times, without the long ones. A worker times none. */
   readonly leases: number;
+  readonly longLeases: number;
   /** The processes of this datacenter, and the newest format that each one knows. */
   readonly processes: readonly ProcessHeartbeat[];
   readonly peers: readonly PeerHealth[];
@@ -203,10 +204,10 @@ export type Replica = {
    * Grants a lease with a unique id. The `attach` command binds a key to it, and the key is deleted when the lease expires or is revoked.
    * The holder counts the TTL from its first attempt, because a retry returns the original lease, which may have expired.
    *
-   * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady in a cluster of format 1
+   * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's format is too old for it
    */
   grantLease(
-    input: Omit<ProposeInput, "commands"> & { readonly ttlMs: number },
+    input: Omit<ProposeInput, "commands"> & { readonly ttlMs: number; readonly forKey?: boolean },
   ): Promise<{ readonly lease: LeaseId; readonly ttlMs: number }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never granted, or predates a restore. Waits up to
@@ -217,6 +218,8 @@ export type Replica = {
   renewLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<{ readonly ttlMs: number } | null>;
   /** Revokes the lease, and resolves once its keys are deleted. False if it was already gone. @throws EpoxyError as `propose` */
   endLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<boolean>;
+  /** Revokes a lease that was granted with `forKey`, if it has no keys. False if it did not. @throws EpoxyError as `propose` */
+  releaseLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<boolean>;
   /** A local read. Null if the lease does not exist, has expired or was revoked. */
   lease(id: LeaseId): Promise<Lease | null>;
   /** A local read of all leases, in the order of their ids after `after`. The next page begins after `next`; null at the end of the list. */

@@ -11,6 +11,7 @@ import { type ClosedHours, createClosedHours } from "./idempotency/closed-hours.
 import { createTimestamps, type Timestamps } from "./idempotency/timestamps.ts";
 import { createLeaseAdmission } from "./leases/admission.ts";
 import { type ClusterStatus, createClusterStatus } from "./leases/cluster-status.ts";
+import { createLeaseCounts } from "./leases/counts.ts";
 import { createExpiry, type Expiry } from "./leases/expiry.ts";
 import { createExpiryClock, type ExpiryClock } from "./leases/expiry-clock.ts";
 import { createKeyCounts, type KeyCounts } from "./leases/key-counts.ts";
@@ -159,9 +160,10 @@ type LeaseInputs = { readonly cluster: ClusterStatus; readonly keyCounts: KeyCou
 function buildLeases(ctx: Context, { cluster, keyCounts, propose }: LeaseInputs): Leases {
   const { store, clock, random, limits, permissions, fatal } = ctx;
   const expiryClock = createExpiryClock({ clock, limits, cluster });
-  const watch = createLeaseWatch(expiryClock);
+  const watch = createLeaseWatch(expiryClock, limits);
   const scan = createLeaseScan({ store, clock, limits, cluster, watch, keyCounts });
-  const expiry = createExpiry({ store, limits, cluster, expiryClock, watch, scan, propose });
+  const counts = createLeaseCounts({ store, clock, limits, cluster, expiryClock, watch });
+  const expiry = createExpiry({ store, limits, cluster, expiryClock, watch, scan, counts, propose });
   const renewals = createRenewals({ clock, limits, propose, fatal });
   const api = createLeaseApi({ store, clock, random, limits, permissions, cluster, expiryClock, watch, scan, expiry, renewals, propose });
   return { api, expiryClock, watch, scan, expiry };

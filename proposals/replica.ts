@@ -168,7 +168,8 @@ function report(parts: Parts): ReplicaReport {
     forgetting: purgesTombstones(currentLink(ctx)),
     deletedKeys: parts.tombstoneCounter.latest(),
     keys: parts.tombstoneCounter.keys(),
-    leases: parts.leases.watch.live.size,
+    leases: parts.leases.watch.count(false),
+    longLeases: parts.leases.watch.count(true),
     processes: parts.heartbeats.processes(),
     peers: replicationPeers(ctx).map((id) => {
       const peer = ctx.health.get(id);

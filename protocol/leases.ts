@@ -1,5 +1,6 @@
 /** What commands do to leases. spec/LEASES.md has the rules, and the argument why they are the same at every replica. */
 import { unreachable } from "./assert.ts";
+import type { Limits } from "./limits.ts";
 import type { Overlay } from "./overlay.ts";
 import type { CommandResult, LeaseCommand, LeaseId, LeaseState, View } from "./types.ts";
 
@@ -17,6 +18,11 @@ export function getLease(view: View, id: LeaseId): LeaseState | null {
 
 export function isEnded(lease: LeaseState): boolean {
   return lease.ttlMs === 0;
+}
+
+/** LEASES step 25. */
+export function isLongTtl(ttlMs: number, limits: Pick<Limits, "shortLeaseTtlMsMax">): boolean {
+  return ttlMs > limits.shortLeaseTtlMsMax;
 }
 
 export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { kind: "deleteLeased" }>): CommandResult {

@@ -26,6 +26,7 @@ export const fixedLimits = Object.freeze({
   listEntriesMax: 1000,
   /** The largest staleness bound of a read. */
   maxAgeMsMax: 3_600_000,
+  leaseTtlMsMax: 7 * 24 * 3_600_000,
   /** How far a ballot's counter may be above the highest one seen. */
   ballotJumpMax: 2 ** 32,
   depsExplicitMax: 100_000,
@@ -321,7 +322,12 @@ const leaseLimits = {
   leasesMax: 100_000,
   leaseKeysMax: 10_000,
   leaseTtlMsMin: 2_000,
-  leaseTtlMsMax: 3_600_000,
+  /** A lease with a longer TTL is a long lease. Those count against `longLeasesMax` instead of `leasesMax`. */
+  shortLeaseTtlMsMax: 3_600_000,
+  longLeasesMax: 100_000,
+  /** How often a voter stores the time that it has counted for a long lease, and for how many of the 256 shards it does so at once. */
+  leaseCheckpointMs: 120_000,
+  leaseShardsTogether: 8,
   /** Renewals that come to a process within this time go into one proposal. */
   renewTogetherMs: 50,
   /** How often a voter advances its lease expiry clock. A longer gap counts as a process pause, in which it may have missed renewals. */

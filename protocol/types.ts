@@ -325,6 +325,11 @@ export type ProcessesRecord = { readonly processes: readonly ProcessHeartbeat[] 
 /** Until this wall-clock time, executed changes include previous values, because a watcher has requested them. */
 export type PreviousRecord = { readonly untilMs: number };
 
+/** At least `countedMs` have passed since this replica first had the lease with this number of renewals (LEASES step 26). */
+export type LeaseCount = { readonly lease: LeaseId; readonly renewals: number; readonly countedMs: number };
+/** One shard of the counts. They are void unless `copiedIn` is that of the `EndsRecord`. */
+export type CountsRecord = { readonly copiedIn: Epoch | 0; readonly counts: readonly LeaseCount[] };
+
 /** The random id of the storage, chosen by the first process that opened it. It identifies a joining replica that has no id yet. */
 export type StorageRecord = { readonly incarnation: string };
 
@@ -347,6 +352,7 @@ export type Records = {
   copied: TransferRecord;
   processes: ProcessesRecord;
   previous: PreviousRecord;
+  counts: CountsRecord;
 };
 export type RecordKind = keyof Records;
 
@@ -357,8 +363,8 @@ export type View = {
 };
 /**
  * One record that is written, or dropped where it is null. The id of an instance is `R.SLOT` (`instanceName`), of an index the footprint,
- * of a value the key, of an idempotency record (kind `row`) its key, of a bucket `HOUR.BUCKET`, of a lease its id. Every other kind has one
- * record, with id "".
+ * of a value the key, of an idempotency record (kind `row`) its key, of a bucket `HOUR.BUCKET`, of a lease its id, of `counts` its shard.
+ * Every other kind has one record, with id "".
  */
 export type Write = { [K in RecordKind]: { readonly kind: K; readonly id: string; readonly record: Records[K] | null } }[RecordKind];
 /** The result of a pure step: the reply, and the writes that must be durable before the reply is sent. */

@@ -21,6 +21,9 @@ const LIMITS = {
   lagMax: 30,
   /** With the server's limit, hardly any payload would be large enough for a short Commit. */
   shortCommitBytesMin: 0,
+  /** A run lasts seconds, so leases of 5 s stand for long ones, and their counts are stored many times. */
+  shortLeaseTtlMsMax: 4_000,
+  leaseCheckpointMs: 1_000,
 } as const;
 
 /** In runs with skipped hours, one hour of idempotency records is closed per second. Purge days need the newest closed hour too. */

@@ -1,4 +1,5 @@
 import { textOf } from "../../epoxy-client/src/client.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 import { secondsOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { line, note, json as printJson, table } from "../output.ts";
@@ -8,7 +9,7 @@ type Page = { readonly leases: readonly Listed[]; readonly cursor: string | null
 
 /** The option `--ttl`, in the client's form. @throws UsageError */
 export function ttlOf(ttl: string | undefined, name = "--ttl"): { readonly ttlMs?: number } {
-  return ttl === undefined ? {} : { ttlMs: Math.round(secondsOf(name, ttl, 2, 3_600) * 1_000) };
+  return ttl === undefined ? {} : { ttlMs: Math.round(secondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) * 1_000) };
 }
 
 export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }, [seconds]) => {

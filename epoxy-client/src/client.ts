@@ -13,7 +13,7 @@ export type { LockOptions } from "./elections.ts";
 export { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
 export type { Holding, LockHandle } from "./holdings.ts";
 export type { Condition, PutOptions, ReadOptions } from "./keys.ts";
-export type { Lease, LeaseHandle, LeaseOptions, LossReason } from "./leases.ts";
+export type { Lease, LeaseHandle, LeaseOptions, LossReason, RevokeOptions } from "./leases.ts";
 export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
 export { type LockKey, parseLockKey } from "./lock-keys.ts";
 export type { LockStatus } from "./lock-status.ts";

@@ -14,8 +14,12 @@ import type { Runtime } from "./runtime.ts";
 import { onAbort } from "./waiting.ts";
 
 export type LeaseOptions = CallOptions & {
-  /** How long the lease lasts without a renewal. Default: 15,000. */
+  /** How long the lease lasts without a renewal, from 2,000 to 604,800,000 (7 days). Default: 15,000. */
   readonly ttlMs?: number | undefined;
+};
+export type RevokeOptions = CallOptions & {
+  /** Revokes the lease only if `put` with `ttlMs` granted it and it has no keys, as after its key was deleted. */
+  readonly ifUnused?: boolean | undefined;
 };
 /** A `LeaseHandle` without the methods added in 0.2.0. Programs build objects of this type, so it must not gain required members. */
 export type Lease = {
@@ -74,6 +78,8 @@ const ttlDefaultMs = 15_000;
 /** Allows for 2% of clock drift. */
 const validShare = 0.98;
 const signalShare = 0.88;
+/** Timeouts and polling intervals are shares of the TTL, but of this at most. Otherwise one lost response could cost days of a long lease. */
+const paceMsMax = 3_600_000;
 
 type Needs = {
   readonly invoke: Invoke;
@@ -102,8 +108,10 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     }
   };
   // Lease ids are never reused, so a delayed retry cannot revoke another holder's lease.
-  const end = async (send: Invoke, id: string, options: CallOptions): Promise<boolean> => {
-    const request = { method: "DELETE", path: pathOf(id), effect: "idempotent", needs: "shared" } as const;
+  const end = async (send: Invoke, id: string, options: RevokeOptions): Promise<boolean> => {
+    // A path of its own, because an older server would ignore a parameter and revoke the lease.
+    const route = options?.ifUnused === true ? ({ method: "POST", path: `${pathOf(id)}/release` } as const) : null;
+    const request = { method: "DELETE", path: pathOf(id), ...route, effect: "idempotent", needs: "shared" } as const;
     return (await send({ ...callOptionsOf(options), ...request, take: jsonWith<{ ended: boolean }>("ended") })).ended;
   };
   const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
@@ -123,8 +131,8 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
   };
   const revokeById =
     (call: string) =>
-    async (id: string, options: CallOptions = {}): Promise<boolean> => {
-      checkOptions(call, options, callNames);
+    async (id: string, options: RevokeOptions = {}): Promise<boolean> => {
+      checkOptions(call, options, { ...callNames, ifUnused: true });
       return end(invoke, id, options);
     };
   const lease = async (options: LeaseOptions = {}): Promise<LeaseHandle> => {
@@ -143,7 +151,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     },
     /**
      * Revokes a lease of which only the id is known. Its keys are deleted when this resolves. false: it had expired or been revoked before,
-     * possibly by an earlier attempt of this call.
+     * possibly by an earlier attempt of this call, or `ifUnused` has spared it.
      * @throws NothingHappened, OutcomeUnknown
      */
     revokeLease: revokeById("revokeLease"),
@@ -163,6 +171,7 @@ type Keeper = Pick<Needs, "closed" | "runtime"> & { readonly renew: Request; rea
 /** @param sinceSentMs the time since the grant or renewal that started the current TTL was sent */
 function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed, runtime }: Keeper): KeptLease {
   const { id, ttlMs } = granted;
+  const paceMs = Math.min(ttlMs, paceMsMax);
   const doubt = new AbortController();
   const { signal } = doubt;
   let passedMs = sinceSentMs;
@@ -191,22 +200,25 @@ function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed,
     const problem = failure?.message ?? "the process was paused, or a renewal got no response";
     if (leftMs <= 0 || isOver) warn("expiring", `the lease was not renewed in time (${problem})`);
     // Checked often, because timers do not count the time during which the machine was suspended.
-    else cancelCheck = runtime.after(Math.min(ttlMs / 20, leftMs), checkExpiry, "mayEnd");
+    else cancelCheck = runtime.after(Math.min(paceMs / 20, leftMs), checkExpiry, "mayEnd");
   };
   const renewOften = async () => {
     for (;;) {
-      await runtime.sleep(ttlMs / 3 - passedMs(), [signal], "mayEnd");
+      const waitMs = ttlMs / 3 - passedMs();
+      await runtime.sleep(Math.min(waitMs, paceMs / 3), [signal], "mayEnd");
       if (signal.aborted) return;
+      // A long wait is split, because timers do not count the time during which the machine was suspended.
+      if (waitMs > paceMs / 3) continue;
       const sentMs = runtime.stopwatch();
       try {
-        if (!(await renew(id, { timeoutMs: ttlMs / 4, signal }))) return lose("revoked", "the lease was revoked, or has expired");
+        if (!(await renew(id, { timeoutMs: paceMs / 4, signal }))) return lose("revoked", "the lease was revoked, or has expired");
         // A late response must not make the lease valid again: its holder may already have been signalled to stop.
         if (signal.aborted || !isValid()) return checkExpiry();
         passedMs = sentMs;
         failure = undefined;
       } catch (error) {
         failure = error as Error;
-        await runtime.sleep(ttlMs / 50, [signal], "mayEnd");
+        await runtime.sleep(paceMs / 50, [signal], "mayEnd");
       }
     }
   };

@@ -5,16 +5,19 @@
  * idempotency key too, derived from the whole request. If the lease expires before the write is executed, the write is recorded as
  * `leaseNotFound` and can never be applied. It then starts over as the next generation, whose idempotency keys are derived in the same way.
  * Every retry passes through the same generations, so at most one of them writes.
+ *
+ * Afterwards the key's previous lease is released, or a key whose TTL is set often would pile up leases (spec/LEASES.md step 29).
  */
 import { kindOf } from "./bytes.ts";
 import { type CallOptions, callOptionsOf, jsonBody, keyedCall, type LeaseOption, type WriteOptions } from "./commands.ts";
 import { NothingHappened, OutcomeUnknown } from "./errors.ts";
-import { jsonWith } from "./outcome.ts";
+import type { RevokeOptions } from "./leases.ts";
+import { type Call, jsonWith } from "./outcome.ts";
 import { call, remember, stillUnknown, type Transport } from "./transport.ts";
 import type { WriteResponse } from "./types.ts";
 
 export type TtlOption = {
-  /** The key is deleted after this time, from 2,000 to 3,600,000. It gets a lease of its own, so this cannot be combined with `lease`. */
+  /** The key is deleted after this time, from 2,000 to 604,800,000 (7 days). It gets a lease of its own, so `lease` must be absent. */
   readonly ttlMs?: number | undefined;
 };
 
@@ -28,12 +31,14 @@ export type TtlWrite = {
 };
 export type PutWithTtl = (what: TtlWrite, options: WriteOptions) => Promise<WriteResponse>;
 
-type Leases = Record<"renewLease" | "revokeLease", (id: string, options: CallOptions) => Promise<boolean>>;
+type Leases = Record<"renewLease" | "revokeLease", (id: string, options: RevokeOptions) => Promise<boolean>>;
 
 /** Every retry of the request is refused in the same way, so no other call can have written the key with this lease. */
 const finalRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused", "badRequest", "tooLarge", "forbidden"]);
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
+/** The longest that the release of the previous lease may delay the response. */
+const releaseMsMax = 3_000;
 
 /** @throws TypeError */
 export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
@@ -69,20 +74,23 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   const passedMs = transport.runtime.stopwatch();
   const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
   const derived = idempotencyKey === undefined ? undefined : derivedKeys(idempotencyKey, what);
+  let previous: string | undefined;
+  // Nothing waits for this read. If it fails or is late, the previous lease expires by itself.
+  what.currentLease(left()).then(
+    (lease) => (previous = lease),
+    () => {},
+  );
   for (let generation = 0; ; generation++) {
-    const request = {
-      method: "POST",
-      path: "/v1/leases",
-      ...jsonBody({ ttlMs: what.ttlMs }),
-      take: jsonWith<{ id: string }>("id"),
-    } as const;
-    const grant = keyedCall(request, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
-    const { id: lease } = await call(transport, { ...grant, canMultiplex: false }).catch(notWritten);
+    const grant = grantCall(what.ttlMs, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
+    const { id: lease } = await call(transport, grant).catch(notWritten);
     try {
       // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call has written the key too.
       if (derived !== undefined && (await what.currentLease(left()).catch(() => undefined)) !== lease)
         await leases.renewLease(lease, left()).catch(notWritten);
-      return await what.write({ ...left(), lease, idempotencyKey: generation === 0 ? idempotencyKey : derived?.(`put-${generation}`) });
+      const writeKey = generation === 0 ? idempotencyKey : derived?.(`put-${generation}`);
+      const written = await what.write({ ...left(), lease, idempotencyKey: writeKey });
+      if (previous !== undefined && previous !== lease) await release(leases, previous, left());
+      return written;
     } catch (error) {
       if (!(error instanceof NothingHappened)) throw error;
       if (error.code === "leaseNotFound") continue;
@@ -90,6 +98,19 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
       throw error;
     }
   }
+}
+
+function grantCall(ttlMs: number, options: WriteOptions): Call<{ id: string }> {
+  const withBody = (body: object) => {
+    const request = { method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<{ id: string }>("id") } as const;
+    return { ...keyedCall(request, options), canMultiplex: false };
+  };
+  return { ...withBody({ ttlMs, forKey: true }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
+}
+
+/** The write has succeeded, so a failure is ignored, such as that of an older server. */
+async function release(leases: Leases, lease: string, left: CallOptions & { readonly timeoutMs: number }): Promise<void> {
+  await leases.revokeLease(lease, { ...left, timeoutMs: Math.min(left.timeoutMs, releaseMsMax), ifUnused: true }).catch(() => false);
 }
 
 /** A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does not wait for the response. */

@@ -15,6 +15,7 @@ export const CLUSTER_DIGITS = 8;
 
 /** The cluster format that introduced leases. */
 const LEASE_FORMAT = 2;
+const LONG_LEASE_FORMAT = 7;
 
 /** "snapshot" means that the replica is receiving a snapshot. */
 export type Role = "joining" | "snapshot" | "learner" | "voter";
@@ -24,6 +25,9 @@ export type ClusterStatus = {
   supportsLeases(): boolean;
   /** @throws EpoxyError notReady in a cluster of an older format */
   assertSupportsLeases(): void;
+  supportsLongLeases(): boolean;
+  /** @throws EpoxyError notReady in a cluster of an older format */
+  assertSupportsLongLeases(): void;
   /** Reads the store. @throws EpoxyError notReady during a snapshot transfer */
   assertHasData(): Promise<void>;
   /** What the id of every lease of this cluster starts with. */
@@ -48,6 +52,8 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
     role,
     supportsLeases: () => clusterFormat(ctx) >= LEASE_FORMAT,
     assertSupportsLeases: () => assertFormat(ctx, LEASE_FORMAT, "leases"),
+    supportsLongLeases: () => clusterFormat(ctx) >= LONG_LEASE_FORMAT,
+    assertSupportsLongLeases: () => assertFormat(ctx, LONG_LEASE_FORMAT, "TTLs of more than an hour"),
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire() {

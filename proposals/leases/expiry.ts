@@ -4,6 +4,7 @@ import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
+import type { LeaseCounts } from "./counts.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import type { LeaseScan } from "./scan.ts";
@@ -20,6 +21,7 @@ type Dependencies = Pick<Ports, "store" | "limits"> & {
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: LeaseWatch;
   readonly scan: LeaseScan;
+  readonly counts: LeaseCounts;
   readonly propose: Propose;
 };
 
@@ -27,7 +29,7 @@ type DeleteLeased = Extract<Command, { kind: "deleteLeased" }>;
 type EndLease = Extract<Command, { kind: "endLease" }>;
 
 /** No lease has this many renewals, so an `endLease` that expects them only reports whether the lease exists. */
-const PROBE_RENEWALS = Number.MAX_SAFE_INTEGER;
+export const PROBE_RENEWALS: number = Number.MAX_SAFE_INTEGER;
 
 export function createExpiry(parts: Dependencies): Expiry {
   const { limits, cluster, scan } = parts;
@@ -39,6 +41,7 @@ export function createExpiry(parts: Dependencies): Expiry {
       await scan.scanNext();
       for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce)) if (cluster.mayExpire()) await expire(parts, batch);
       for (const batch of batches(dueForDeletion(parts), limits.leasesEndedAtOnce)) await deleteKeys(parts, batch);
+      await parts.counts.checkpoint();
     },
     async deleteAllKeys(lease) {
       for (let keys = await deletesOf(parts, [lease]); keys.length > 0; keys = await deletesOf(parts, [lease]))

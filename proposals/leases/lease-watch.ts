@@ -2,16 +2,18 @@
  * This process's lease timers (spec/LEASES.md, "Time"). A lease is `live` from when the process executes its grant or a scan finds it, and
  * each newer renewal restarts its timer. Once its record is gone, it is `ended` until its keys are deleted.
  *
- * The timers are not stored, so a restart can only delay an expiry. They decide when `endLease` is proposed, and execution never depends on
- * them.
+ * A restart loses the timers, which can only delay an expiry. counts.ts brings back those of long leases. Timers decide when `endLease` is
+ * proposed, and execution never depends on them.
  */
-import type { Change, LeaseId, LeaseState } from "../../protocol/types.ts";
+import { isLongTtl } from "../../protocol/leases.ts";
+import type { Limits } from "../../protocol/limits.ts";
+import type { Change, LeaseCount, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 
 export type LiveLease = {
   readonly ttlMs: number;
   readonly renewals: number;
-  /** When this process first saw this number of renewals, by the expiry clock. */
+  /** When this process first saw this number of renewals, by the expiry clock, less the time that was counted before. */
   readonly sinceMs: number;
 };
 
@@ -24,12 +26,19 @@ export type EndedLease = {
 
 export type LeaseWatch = {
   readonly live: ReadonlyMap<LeaseId, LiveLease>;
+  /** The long leases among `live`, by the shard that stores their counts. No set is empty. */
+  readonly longByShard: ReadonlyMap<string, ReadonlySet<LeaseId>>;
+  /** The number of long leases in `live`, or that of the others. */
+  count(isLong: boolean): number;
   /** Leases that appear to be expired or revoked, and may have keys left. */
   readonly ended: ReadonlyMap<LeaseId, EndedLease>;
   /** Updates the timers from the grants, renewals and revocations that this process executes. */
   onExecuted(change: Change): void;
   /** Starts the TTL of a lease from now. */
   startTimer(id: LeaseId, state: LeaseState): void;
+  /** Step 27: continues from a stored count, if that is for the same renewals and ahead of the timer. */
+  advanceTimer(count: LeaseCount): void;
+  restartLongTimers(): void;
   /** Stops timing a lease whose record is gone, and queues it for the deletion of its keys. */
   markMissing(id: LeaseId): void;
   /** Like `markMissing`, for a lease whose expiry or revocation is confirmed by consensus. */
@@ -40,21 +49,36 @@ export type LeaseWatch = {
   clear(): void;
 };
 
-export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">): LeaseWatch {
+export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">, limits: Limits): LeaseWatch {
   const live = new Map<LeaseId, LiveLease>();
   const ended = new Map<LeaseId, EndedLease>();
+  const longByShard = new Map<string, Set<LeaseId>>();
+  let longCount = 0;
 
   function startTimer(id: LeaseId, state: LeaseState): void {
     live.set(id, { ...state, sinceMs: expiryClock.upperBoundMs() });
+    if (!isLongTtl(state.ttlMs, limits)) return;
+    const shard = longByShard.get(shardOf(id)) ?? new Set();
+    if (!shard.has(id)) longCount++;
+    longByShard.set(shardOf(id), shard.add(id));
+  }
+
+  function stopTimer(id: LeaseId): void {
+    live.delete(id);
+    const shard = longByShard.get(shardOf(id));
+    if (shard?.delete(id)) longCount--;
+    if (shard?.size === 0) longByShard.delete(shardOf(id));
   }
 
   function markMissing(id: LeaseId): void {
-    live.delete(id);
+    stopTimer(id);
     if (!ended.has(id)) ended.set(id, { sinceMs: expiryClock.elapsedMs(), isConfirmed: false });
   }
 
   return {
     live,
+    longByShard,
+    count: (isLong) => (isLong ? longCount : live.size - longCount),
     ended,
     onExecuted({ writes }) {
       if (!expiryClock.isStarted()) return;
@@ -67,9 +91,17 @@ export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">): LeaseW
       }
     },
     startTimer,
+    advanceTimer({ lease, renewals, countedMs }) {
+      const timer = live.get(lease);
+      const sinceMs = expiryClock.upperBoundMs() - countedMs;
+      if (timer?.renewals === renewals && sinceMs < timer.sinceMs) live.set(lease, { ...timer, sinceMs });
+    },
+    restartLongTimers() {
+      for (const [id, timer] of live) if (isLongTtl(timer.ttlMs, limits)) startTimer(id, timer);
+    },
     markMissing,
     confirmEnded(id) {
-      live.delete(id);
+      stopTimer(id);
       ended.set(id, { sinceMs: expiryClock.elapsedMs(), isConfirmed: true });
     },
     dropEnded: (id) => void ended.delete(id),
@@ -81,6 +113,13 @@ export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">): LeaseW
     clear() {
       live.clear();
       ended.clear();
+      longByShard.clear();
+      longCount = 0;
     },
   };
+}
+
+/** Stored records are named by it, so it must never change. */
+function shardOf(id: LeaseId): string {
+  return id.slice(-2);
 }

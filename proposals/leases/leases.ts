@@ -1,24 +1,28 @@
 /** The lease operations of the client API (spec/LEASES.md). Keys are attached to leases by ordinary commands. */
 import { assert } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { isEnded } from "../../protocol/leases.ts";
+import { isEnded, isLongTtl } from "../../protocol/leases.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, LeaseId, LeaseState } from "../../protocol/types.ts";
 import type { Lease, Propose, Replica } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import { within } from "../timers.ts";
 import { CLUSTER_DIGITS, type ClusterStatus } from "./cluster-status.ts";
-import type { Expiry } from "./expiry.ts";
+import { type Expiry, PROBE_RENEWALS } from "./expiry.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import { assertStoresLeases } from "./permissions.ts";
 import type { Renewals } from "./renewals.ts";
 import type { LeaseScan } from "./scan.ts";
 
-export type LeaseApi = Pick<Replica, "grantLease" | "renewLease" | "endLease" | "lease" | "leases" | "leaseKeys">;
+export type LeaseApi = Pick<Replica, "grantLease" | "renewLease" | "endLease" | "releaseLease" | "lease" | "leases" | "leaseKeys">;
+
+/** Follows the cluster's digits in the id of a lease that was granted for one key (step 29). */
+const FOR_KEY_MARK = "ffffff";
 
 type Dependencies = Pick<Ports, "store" | "clock" | "random" | "limits"> & {
   readonly permissions: Ports["permissions"];
-  readonly cluster: Pick<ClusterStatus, "assertSupportsLeases" | "assertHasData" | "leasePrefix">;
+  readonly cluster: Pick<ClusterStatus, "assertSupportsLeases" | "assertSupportsLongLeases" | "assertHasData" | "leasePrefix">;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: Pick<LeaseWatch, "live">;
   readonly scan: Pick<LeaseScan, "isAtLeaseLimit">;
@@ -32,6 +36,7 @@ export function createLeaseApi(parts: Dependencies): LeaseApi {
     grantLease: (input) => grantLease(parts, input),
     renewLease: (input) => renewLease(parts, input),
     endLease: (input) => endLease(parts, input),
+    releaseLease: (input) => releaseLease(parts, input),
     async lease(id) {
       assertStoresLeases(parts.permissions);
       return lease(parts, id);
@@ -43,17 +48,24 @@ export function createLeaseApi(parts: Dependencies): LeaseApi {
 
 async function grantLease(parts: Dependencies, input: Parameters<Replica["grantLease"]>[0]): ReturnType<Replica["grantLease"]> {
   const { random, limits, cluster, scan, propose } = parts;
-  const { ttlMs, ...rest } = input;
+  const { ttlMs, forKey = false, ...rest } = input;
   cluster.assertSupportsLeases();
-  const { leaseTtlMsMin: min, leaseTtlMsMax: max } = limits;
+  const [min, max] = [limits.leaseTtlMsMin, fixedLimits.leaseTtlMsMax];
   if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max) {
     // The route passes on any JSON, which may be large or have no conversion to text.
     const given = typeof ttlMs === "number" ? `, got ${ttlMs}` : "";
     throw new EpoxyError("badRequest", `ttlMs must be an integer from ${min} to ${max}${given}`);
   }
-  if (await scan.isAtLeaseLimit())
-    throw new EpoxyError("overloaded", `there are ${limits.leasesMax} leases already: a process needs only one for all its keys`);
-  const lease = `${cluster.leasePrefix()}${random.id().slice(CLUSTER_DIGITS)}` as LeaseId;
+  const isLong = isLongTtl(ttlMs, limits);
+  if (isLong) cluster.assertSupportsLongLeases();
+  if (await scan.isAtLeaseLimit(isLong)) {
+    const problem = isLong
+      ? `${limits.longLeasesMax} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
+      : `${limits.leasesMax} leases already: a process needs only one for all its keys`;
+    throw new EpoxyError("overloaded", `there are ${problem}`);
+  }
+  const mark = forKey ? FOR_KEY_MARK : "";
+  const lease = `${cluster.leasePrefix()}${mark}${random.id().slice(CLUSTER_DIGITS).slice(mark.length)}` as LeaseId;
   const { outcome } = await propose({ ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
   if (outcome.kind !== "results") throw new EpoxyError(outcome.kind, "this Idempotency-Key was used for another request, or is too old");
   const [result] = outcome.results;
@@ -91,6 +103,17 @@ async function endLease(
   });
   if (isDone === null) throw new EpoxyError("outcomeUnknown", "the lease has ended, and its last keys are still being deleted");
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
+}
+
+/** Step 29. */
+async function releaseLease(parts: Dependencies, { lease, timeoutMs }: Parameters<Replica["releaseLease"]>[0]): Promise<boolean> {
+  const { clock, propose } = parts;
+  if (!lease.startsWith(FOR_KEY_MARK, CLUSTER_DIGITS)) return false;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  // After the probe this replica has every key that was attached before, at any datacenter.
+  await propose({ commands: [{ kind: "endLease", lease, renewals: PROBE_RENEWALS }], idempotencyKey: null, timeoutMs });
+  if ((await leaseKeys(parts, lease, null, 1)).keys.length > 0) return false;
+  return endLease(parts, { lease, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) });
 }
 
 async function lease(parts: Dependencies, id: LeaseId): Promise<Lease | null> {

@@ -1,3 +1,4 @@
+import { isLongTtl } from "../../protocol/leases.ts";
 import type { LeaseId } from "../../protocol/types.ts";
 import type { Page, Ports } from "../ports.ts";
 import type { ClusterStatus, Role } from "./cluster-status.ts";
@@ -16,10 +17,11 @@ export type LeaseScan = {
   /** Reads the records of the leases that this process does not know yet. */
   loadUnknown(leases: ReadonlySet<LeaseId>): Promise<void>;
   /**
-   * Whether the cluster has `leasesMax` leases. The count in memory includes leases that another process has removed since the last scan,
-   * so at the limit one page of them is checked against the store. Live leases move to the back, and the next call checks the next page.
+   * Whether the cluster has reached its limit of long leases, or that of the others. The count in memory includes leases that another
+   * process has removed since the last scan, so at the limit one page of them is checked against the store. Live leases move to the back,
+   * and the next call checks the next page.
    */
-  isAtLeaseLimit(): Promise<boolean>;
+  isAtLeaseLimit(isLong: boolean): Promise<boolean>;
 };
 
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
@@ -77,7 +79,7 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
       }
     },
     loadUnknown: (leases) => loadUnknown(parts, leases),
-    isAtLeaseLimit: () => isAtLeaseLimit(parts),
+    isAtLeaseLimit: (isLong) => isAtLeaseLimit(parts, isLong),
   };
 }
 
@@ -91,15 +93,16 @@ async function loadUnknown({ store, watch }: Dependencies, leases: ReadonlySet<L
   }
 }
 
-async function isAtLeaseLimit({ store, limits, watch }: Dependencies): Promise<boolean> {
-  if (watch.live.size < limits.leasesMax) return false;
+async function isAtLeaseLimit({ store, limits, watch }: Dependencies, isLong: boolean): Promise<boolean> {
+  const max = isLong ? limits.longLeasesMax : limits.leasesMax;
+  if (watch.count(isLong) < max) return false;
   const page: LeaseId[] = [];
-  for (const id of watch.live.keys()) if (page.push(id) === limits.pageEntriesMax) break;
+  for (const [id, { ttlMs }] of watch.live) if (isLongTtl(ttlMs, limits) === isLong && page.push(id) === limits.pageEntriesMax) break;
   const states = await store.read("lease", page);
   for (const [i, id] of page.entries()) {
     if (!watch.live.has(id)) continue;
     if (states[i] === null) watch.markMissing(id);
     else watch.moveToBack(id);
   }
-  return watch.live.size >= limits.leasesMax;
+  return watch.count(isLong) >= max;
 }

@@ -69,6 +69,8 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     );
     if (isIntact) ctx.votingGuard.markRepaired(name);
     else if (ref.kind === "previous") await resetPrevious(ctx);
+    // Without its counts a voter only expires long leases later.
+    else if (ref.kind === "counts") await ctx.store.transact((tx) => tx.put({ kind: "counts", id: ref.id, record: null }));
     if (isIntact || ref.kind !== "value") continue;
     for (const peer of replicationPeers(ctx)) {
       const { reply } = await ctx.peers

@@ -22,6 +22,7 @@ const PREFIXES = {
   copied: "m:copied",
   processes: "m:processes",
   previous: "m:previous",
+  counts: "m:counts:",
 } as const satisfies Record<RecordKind, string>;
 
 /** Names of everything besides the records. */

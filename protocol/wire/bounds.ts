@@ -31,4 +31,5 @@ export const bounds = {
   LinkFormats: UNBOUNDED,
   ProcessNotes: UNBOUNDED,
   PreviousStates: UNBOUNDED,
+  LeaseCounts: UNBOUNDED,
 } as const;

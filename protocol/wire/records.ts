@@ -1,6 +1,6 @@
 /**
- * The bytes of stored records: one byte for the format, then the record as in records-v1.bare, records-v2.bare, copied-v1.bare or
- * format-v1.bare. The place where a record is stored says its kind.
+ * The bytes of stored records: one byte for the format, then the record as in records-v1.bare, records-v2.bare, copied-v1.bare,
+ * counts-v1.bare or format-v1.bare. The place where a record is stored says its kind.
  */
 import { assert, unreachable } from "../assert.ts";
 import { sameDeps } from "../deps.ts";
@@ -22,6 +22,7 @@ import type {
 import { samePayload } from "../value.ts";
 import * as bare from "./bare.ts";
 import * as copied from "./generated/copied-v1.ts";
+import * as counts from "./generated/counts-v1.ts";
 import * as format from "./generated/format-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
@@ -57,6 +58,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   copied: withFirstByte({ write: copied.writeCopiedRecord, read: copied.readCopiedRecord }),
   processes: withFirstByte({ write: format.writeProcessesRecord, read: format.readProcessesRecord }),
   previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
+  counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
 };
 
 export const RECORD_KINDS = Object.keys(codecs) as readonly RecordKind[];

@@ -23,6 +23,7 @@ import {
   LeaseParameter,
   LeaseResponse,
   LeasesResponse,
+  ReleaseResponse,
   RenewResponse,
   RevokeResponse,
 } from "./schemas/leases.ts";
@@ -46,11 +47,12 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
   const noCheck = () => () => true;
   app.post("/v1/leases", { config: write, schema: grantSchema, validatorCompiler: noCheck }, async ({ originalUrl, headers, body }) => {
     parseQuery(originalUrl, []);
-    const { ttlMs } = onlyFields(asObject(body, "the body"), ["ttlMs"], "the body");
+    const { ttlMs, forKey = false } = onlyFields(asObject(body, "the body"), ["ttlMs", "forKey"], "the body");
+    if (typeof forKey !== "boolean") throw new EpoxyError("badRequest", "forKey must be true or false");
     const input = { idempotencyKey: idempotencyKeyOf(headers), timeoutMs: timeoutOf(headers), trace: traceOf(headers) };
     return admission.run(async () => {
       const tokenBase = await readTokenBase(deps, input.timeoutMs);
-      const granted = await replica.grantLease({ ttlMs: ttlMs as number, ...input });
+      const granted = await replica.grantLease({ ttlMs: ttlMs as number, forKey, ...input });
       return { id: granted.lease, ttlMs: granted.ttlMs, tokenBase };
     });
   });
@@ -79,6 +81,18 @@ export function addLeaseRoutes(app: FastifyInstance, deps: AppDeps, admission: A
     const input = { lease: leaseOfPath(request), timeoutMs: timeoutOf(request.headers) };
     await checkRevocation(deps, request.permissions, input);
     return { ended: await admission.run(() => replica.endLease(input)) };
+  });
+
+  const releaseSchema = {
+    tags,
+    operationId: "releaseLease",
+    summary: "Revoke a lease that was granted with forKey, if it has no keys",
+    ...{ params, headers: TimeoutHeaders, response: { 200: ReleaseResponse } },
+  };
+  app.post("/v1/leases/:id/release", { config: write, schema: releaseSchema }, async (request) => {
+    const input = { lease: leaseOfPath(request), timeoutMs: timeoutOf(request.headers) };
+    await checkLease(deps, request.permissions, "write", input.lease);
+    return { ended: await admission.run(() => replica.releaseLease(input)) };
   });
 
   const oneSchema = {

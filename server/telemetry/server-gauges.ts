@@ -7,7 +7,7 @@ import { thresholds } from "../../protocol/quorum.ts";
 import { addGauges } from "./gauge.ts";
 
 export type ServerState = {
-  readonly limits: Pick<Limits, "leasesMax" | "watchersMax">;
+  readonly limits: Pick<Limits, "leasesMax" | "longLeasesMax" | "watchersMax">;
   readonly report: () => ReplicaReport;
   readonly storeTakesWrites: () => boolean;
   /** The last measurements of the store. Null until the first has succeeded. */
@@ -55,8 +55,10 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       help: "Keys in this datacenter, without deleted ones, as of the last count. Missing until the first count.",
       read: () => state.keys() ?? report().keys,
     },
-    { name: "epoxy_leases", help: "Leases of the cluster that have not expired or been revoked.", read: () => report().leases },
+    { name: "epoxy_leases", help: "Live leases of the cluster with a TTL of at most an hour.", read: () => report().leases },
     { name: "epoxy_leases_limit", help: "The number of leases at which new ones are refused.", read: () => limits.leasesMax },
+    { name: "epoxy_long_leases", help: "Live leases of the cluster with a TTL of more than an hour.", read: () => report().longLeases },
+    { name: "epoxy_long_leases_limit", help: "The number of long leases at which new ones are refused.", read: () => limits.longLeasesMax },
     { name: "epoxy_watchers", help: "Open watch streams of this server.", read: state.watchers },
     {
       name: "epoxy_watchers_limit",

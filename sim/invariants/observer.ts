@@ -114,7 +114,7 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
   const known: { readonly id: InstanceId; readonly payload: Payload }[] = [];
   let hasSnapshot = false;
   const take = (name: string, record: Records[RecordKind] | null) => {
-    const kind = KINDS[name[0] as string] ?? (name.slice(2) as RecordKind);
+    const kind = kindOf(name);
     ledger.world.coverage.wrote(mirror.datacenter.number, kind, record);
     if (kind === "instance") {
       const payload = takeInstance(ledger, mirror, name.slice(2), record as InstanceRecord | null);
@@ -130,7 +130,7 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
   // Process a page before the index whose entries moved to it.
   const ordered = [...puts].sort((a, b) => Number(isPage(b.name)) - Number(isPage(a.name)));
   for (const { name, bytes } of ordered) {
-    const kind = KINDS[name[0] as string] ?? (name.slice(2) as RecordKind);
+    const kind = kindOf(name);
     take(name, codec.decode({ kind, name }, bytes).record);
   }
   for (const name of drops) take(name, null);
@@ -311,4 +311,8 @@ function takeMembers(ledger: Ledger, mirror: Mirror, state: KeyState | null): vo
   const now = ledger.world.schedule.nowMs();
   mirror.members = new Map(members.map(({ id }) => [id, mirror.members.get(id) ?? now]));
   for (const id of removed) ledger.removed.add(id);
+}
+
+function kindOf(name: string): RecordKind {
+  return KINDS[name[0] as string] ?? (name.split(":")[1] as RecordKind);
 }

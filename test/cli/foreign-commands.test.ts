@@ -53,7 +53,7 @@ const refused: readonly (readonly [string, RegExp])[] = [
   ["get k --limit 1", /need --prefix/],
   ["get k -w json", /Use --json/],
   ["put k", /give - as the value/],
-  ["put k v --ttl 1", /from 2 to 3600/],
+  ["put k v --ttl 1", /from 2 to 604800/],
   ["put k v --ttl 9 --lease 1", /cannot be used with/],
   ["put k v --ttl 9 --if-version x", /whole number/],
   ["lock --owner epoxy-semaphore:2 k true", /reserved for semaphores/],

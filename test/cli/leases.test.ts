@@ -27,7 +27,8 @@ test("a lease is granted, given a key, renewed, listed and revoked", async (t) =
   assert.deepEqual([late.code, /the lease has expired, was revoked/.test(late.stderr)], [3, true], late.stderr);
   for (const key of ["worker", "other"]) assert.equal((await at("get", key)).code, 3);
   assert.equal((await run("list")).stdout, "");
-  assert.equal((await run("grant", "--ttl", "1")).code, 2);
+  for (const seconds of ["1", "604801"]) assert.equal((await run("grant", "--ttl", seconds)).code, 2);
+  assert.equal(JSON.parse((await run("grant", "604800", "--json")).stdout).ttlMs, 604_800_000);
 });
 
 test("put --ttl combines with a condition and an idempotency key", async (t) => {

@@ -168,6 +168,24 @@ test("a lease counts from when its request was sent, also if the machine was sus
   assert.equal(second.isSure(), false, "59 minutes of 60 since the renewal was sent");
 });
 
+test("a long lease notifies its holder within minutes of a suspension that has outlasted it", async (t) => {
+  const dayMs = 24 * 3_600_000;
+  let [aheadMs, renewals] = [0, 0];
+  const client = await suspendable(
+    t,
+    () => aheadMs,
+    (response) => {
+      if (response.includes('{"ttlMs"')) renewals++;
+    },
+  );
+  const lease = await client.lease({ ttlMs: 7 * dayMs });
+  aheadMs += 6 * dayMs;
+  assert.deepEqual([lease.isValid(), renewals], [true, 0]);
+  aheadMs += dayMs;
+  await pause(181_000);
+  assert.deepEqual([lease.signal.reason?.why, lease.isValid()], ["expiring", false]);
+});
+
 test("a lease that has become invalid stays so, even if a renewal in flight succeeds", async (t) => {
   const ttlMs = 3_600_000;
   let [aheadMs, wasValid] = [0, null as boolean | null];

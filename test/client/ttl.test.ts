@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { onlyFields } from "../../server/http/fields.ts";
 import type { DepsChange } from "../server/fake-replica.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -55,7 +56,7 @@ test("a refused write leaves no lease, and invalid options grant none", async (t
     });
   await assert.rejects(client.put("k", "v", { ttlMs, idempotencyKey: "used" }), { code: "idempotencyKeyReused" });
   await assert.rejects(client.put("k".repeat(100_000), "v", { ttlMs, idempotencyKey: "long" }), NothingHappened);
-  for (const wrong of [0, 1_999, 3_600_001]) await assert.rejects(client.put("k", "v", { ttlMs: wrong }), /from 2000 to 3600000/);
+  for (const wrong of [0, 1_999, 604_800_001]) await assert.rejects(client.put("k", "v", { ttlMs: wrong }), /from 2000 to 604800000/);
   faults.set("/v1/proposals", 429);
   await assert.rejects(client.put("k", "v", { ttlMs }), NothingHappened);
   faults.set("/v1/leases", 502);
@@ -124,4 +125,35 @@ test("a token that is limited to a prefix gives its own keys a TTL, and leaves n
   assert.deepEqual(await put(), await put());
   await sleep(goneMs);
   assert.equal(await client.get("team/k"), null);
+});
+
+test("a put that replaces a TTL releases the previous lease, unless that has a holder or another key", async (t) => {
+  const { client, connect, leases } = await start(t);
+  const weekMs = 7 * 24 * 3_600_000;
+  for (const next of [weekMs, weekMs, ttlMs, weekMs]) await client.put("k", "v", { ttlMs: next });
+  await client.put("k", "v", { ttlMs: weekMs, idempotencyKey: "once" });
+  assert.equal(await leases(), 1);
+  await assert.rejects(client.put("k", "w", { ttlMs, ifAbsent: true }), { code: "preconditionFailed" });
+
+  await connect(2).put("other", "v", { lease: (await client.get("k"))?.lease });
+  await client.put("k", "v", { ttlMs: weekMs });
+  assert.deepEqual([(await client.get("other"))?.value, await leases()], ["v", 2]);
+
+  const held = await client.lease({ ttlMs: weekMs });
+  await client.put("held", "v", { lease: held });
+  await client.put("held", "v", { ttlMs });
+  assert.equal(await client.renewLease(held.id), true);
+});
+
+test("a put with a TTL works with a server that knows neither forKey nor the release", async (t) => {
+  const { urlOf } = await virtualDatacenters(t, {}, (app) =>
+    app.addHook("preHandler", async ({ url, body }, reply) => {
+      if (url.endsWith("/release")) return reply.callNotFound();
+      if (url === "/v1/leases") onlyFields(body, ["ttlMs"], "the body");
+    }),
+  );
+  const client = virtualClient(t, { endpoints: [urlOf(1)] });
+  for (const version of [1, 2]) assert.equal((await client.put("k", "v", { ttlMs })).version, version);
+  await sleep(goneMs);
+  assert.equal(await client.get("k"), null);
 });

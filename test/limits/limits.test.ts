@@ -173,7 +173,7 @@ test("full pages of a list, and a prefix delete", async () => {
 
 test("a lease with the most keys, whose values are more than a change can hold, is revoked", async () => {
   await (await client.lease({ ttlMs: defaultLimits.leaseTtlMsMin })).end();
-  const lease = await client.lease({ ttlMs: defaultLimits.leaseTtlMsMax });
+  const lease = await client.lease({ ttlMs: fixedLimits.leaseTtlMsMax });
   const keys = keysOf("leased", defaultLimits.leaseKeysMax);
   await fill(keys.slice(TOO_MANY), "", { lease: lease.id });
   await settle();

@@ -23,7 +23,7 @@ const proposeAll = (cluster: MemoryCluster, commands: readonly Command[]) =>
 /** A cluster whose keys belong to one lease. */
 async function filled(t: TestContext, datacenters: number): Promise<{ cluster: MemoryCluster; lease: LeaseId }> {
   const cluster = await formed(t, { datacenters, limits: { encodedBytesMax: ENCODED_BYTES_MAX } });
-  const { lease } = await cluster.replica(1).grantLease({ ttlMs: cluster.limits.leaseTtlMsMax, idempotencyKey: null, timeoutMs: 30_000 });
+  const { lease } = await cluster.replica(1).grantLease({ ttlMs: fixedLimits.leaseTtlMsMax, idempotencyKey: null, timeoutMs: 30_000 });
   for (const key of keys) await cluster.propose(1, { kind: "attach", key, lease, expect: null, value: new Uint8Array(VALUE_BYTES) });
   return { cluster, lease };
 }

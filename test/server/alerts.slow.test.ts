@@ -197,6 +197,11 @@ const namedStates: readonly State[] = [
     alerts: ["EpoxyManyLeases"],
   },
   {
+    name: "long leases pile up",
+    change: (all) => tolerates(all, 1, { epoxy_long_leases: stays(90_000) }),
+    alerts: ["EpoxyManyLongLeases"],
+  },
+  {
     name: "watchers pile up",
     change: (all) => set(all, "server-2", { epoxy_watchers: stays(900) }),
     alerts: ["EpoxyManyWatchers server-2"],

@@ -123,6 +123,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/kv/{key}",
     "/v1/leases",
     "/v1/leases/{id}",
+    "/v1/leases/{id}/release",
     "/v1/leases/{id}/renew",
     "/v1/watch",
     "/v1/backup",

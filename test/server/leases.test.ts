@@ -127,10 +127,11 @@ test("invalid input is refused with its position", async (t) => {
   const send = sender(places);
   const commandsOf = (command: object) => ({ json: { commands: [{ key: "a", ...command }] } });
   const cases: [string, RequestInput, RegExp][] = [
-    ["POST /v1/leases", { json: {} }, /ttlMs must be an integer from 2000 to 3600000/],
+    ["POST /v1/leases", { json: { ttlMs: 5_000, forKey: "yes" } }, /forKey must be true or false/],
+    ["POST /v1/leases", { json: {} }, /ttlMs must be an integer from 2000 to 604800000/],
     ["POST /v1/leases", { json: { ttlMs: 1_999 } }, /ttlMs must be/],
-    ["POST /v1/leases", { json: { ttlMs: { toString: 1 } } }, /^ttlMs must be an integer from 2000 to 3600000$/],
-    ["POST /v1/leases", { json: { ttlMs: "9".repeat(1_000_000) } }, /^ttlMs must be an integer from 2000 to 3600000$/],
+    ["POST /v1/leases", { json: { ttlMs: { toString: 1 } } }, /^ttlMs must be an integer from 2000 to 604800000$/],
+    ["POST /v1/leases", { json: { ttlMs: "9".repeat(1_000_000) } }, /^ttlMs must be an integer from 2000 to 604800000$/],
     [
       "POST /v1/leases",
       { body: `{"ttlMs":${"[".repeat(20_000)}${"]".repeat(20_000)}}`, headers: { "content-type": "application/json" } },

@@ -144,7 +144,7 @@ test("every operation responds as documented", async (t) => {
   onWatching = () => call("putKey", 200, { at: "watched", body: "new" });
   assert.ok((await call("watch", 200, { query: "key=watched&previous=true" })).previous);
   await call("listLeases", 200);
-  for (const operation of ["getLease", "renewLease", "revokeLease"]) await call(operation, 200, { at: id });
+  for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease"]) await call(operation, 200, { at: id });
   await call("renewLease", 404, { at: id });
   for (const operation of ["getCluster", "getHealth", "getReadiness", "getMetrics", "backup"]) await call(operation, 200);
   for (const operation of ["upgradeCluster", "purgeTombstones", "forgetDeleted"]) await call(operation, 200);

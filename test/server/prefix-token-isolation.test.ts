@@ -137,7 +137,12 @@ test("an idempotency key is shared by all tokens, but reveals no value and gives
   const lease = await grant("team");
   await team.put("team/b", "1", { lease });
   assert.equal(await grant("other"), lease);
-  for (const request of [`GET /v1/leases/${lease}`, `POST /v1/leases/${lease}/renew`, `DELETE /v1/leases/${lease}`])
+  for (const request of [
+    `GET /v1/leases/${lease}`,
+    `POST /v1/leases/${lease}/renew`,
+    `POST /v1/leases/${lease}/release`,
+    `DELETE /v1/leases/${lease}`,
+  ])
     assert.equal((await send("other", request)).statusCode, 403, request);
   await assert.rejects(connect("other").put("other/b", "1", { lease }), { status: 403 });
   assert.equal((await admin.get("team/b"))?.lease, lease);

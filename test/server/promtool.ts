@@ -37,6 +37,8 @@ const NAMED_SERVER = {
   epoxy_store_capacity_bytes: 1_000,
   epoxy_leases: 10,
   epoxy_leases_limit: 100_000,
+  epoxy_long_leases: 10,
+  epoxy_long_leases_limit: 100_000,
   epoxy_watchers: 10,
   epoxy_watchers_limit: 1_000,
 };

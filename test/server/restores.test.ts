@@ -121,6 +121,22 @@ describe("restores", () => {
     assert.deepEqual((await app.inject(`/v1/leases/${id}`)).json().keys, ["worker"]);
   });
 
+  test("step 28: a long lease keeps its TTL in a backup, and the restored cluster counts it from zero", async (t) => {
+    const ttlMs = 7 * 24 * 3_600_000;
+    const old = await start(t);
+    old.cluster.limits.leaseCheckpointMs = 2_000;
+    const { id } = (await old.post("/v1/leases", { ttlMs })).json();
+    await old.put("trial", { "epoxy-lease": id });
+    await virtualClock.sleep(30_000);
+    const backup = await old.backup();
+    const restoredMs = virtualClock.monotonicMs();
+    const { app } = await start(t, backup);
+    await virtualClock.sleep(5_000);
+    const lease = (await app.inject(`/v1/leases/${id}`)).json();
+    assert.deepEqual([lease.ttlMs, lease.keys], [ttlMs, ["trial"]]);
+    assert.ok(lease.leftMs < ttlMs && lease.leftMs > ttlMs - (virtualClock.monotonicMs() - restoredMs), `${lease.leftMs} ms are left`);
+  });
+
   test("step 15a: a key keeps a lease of the old cluster when it is rewritten, and still expires with it", async (t) => {
     const old = await start(t);
     const { id } = (await old.post("/v1/leases", { ttlMs: 10_000 })).json();

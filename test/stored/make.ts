@@ -71,6 +71,12 @@ if ("grantLease" in replica)
     await cluster.propose(1, { kind: "attach", key: key as Key, lease, expect: null, value });
     if (key === "ended") await replica.endLease({ lease, timeoutMs: 5_000 });
   }
+// In a build of format 7 or later: a long lease, and the count that the first voter has stored for it.
+if ("releaseLease" in replica) {
+  await client.put("for a week", "1", { ttlMs: 7 * 24 * 3_600_000 });
+  const shard = (await client.get("for a week"))?.lease?.slice(-2) as string;
+  while ((await one.store.read("counts", [shard]))[0] === null) await new Promise((resolve) => setTimeout(resolve, 50));
+}
 // In a build of format 3 or later: what it writes beside that.
 if ("keepPrevious" in replica) {
   await replica.keepPrevious();

@@ -345,5 +345,6 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
   }),
   copied: struct({ copy: anyUint, upTo: anyText }),
   previous: struct({ untilMs: anyUint }),
+  counts: struct({ copiedIn: maybeEpoch, counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })) }),
   processes: struct({ processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })) }),
 };

@@ -378,6 +378,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   ],
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
   previous: [{ untilMs: 1_790_000_000_000 }],
+  counts: [{ copiedIn: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
   processes: [{ processes: [{ name: "server 4711 on paris-1", build: "0.1.0", format: 1, beat: 12 }] }],
 };
 

@@ -1,13 +1,14 @@
 /** The schemas of leases. */
 import { Type } from "typebox";
-import { defaultLimits } from "../../../protocol/limits.ts";
+import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
 import { Cursor, closed, JsonBytes, LeaseId, open } from "./primitives.ts";
 
 const description = "How long the lease lasts without a renewal.";
 const Ttl = Type.Integer({ description });
 export const LeaseParameter = Type.Object({ id: LeaseId });
 export const GrantBody = closed("GrantRequest", {
-  ttlMs: Type.Integer({ minimum: defaultLimits.leaseTtlMsMin, maximum: defaultLimits.leaseTtlMsMax, description }),
+  ttlMs: Type.Integer({ minimum: defaultLimits.leaseTtlMsMin, maximum: fixedLimits.leaseTtlMsMax, description }),
+  forKey: Type.Optional(Type.Boolean({ description: "The lease only gives one key a TTL, and may be released once it has no key." })),
 });
 export const GrantResponse = open("GrantResponse", {
   id: LeaseId,
@@ -17,6 +18,9 @@ export const GrantResponse = open("GrantResponse", {
 export const RenewResponse = open("RenewResponse", { ttlMs: Ttl });
 export const RevokeResponse = open("RevokeResponse", {
   ended: Type.Boolean({ description: "false: the lease had already expired or been revoked." }),
+});
+export const ReleaseResponse = open("ReleaseResponse", {
+  ended: Type.Boolean({ description: "false: the lease has keys, was not granted with forKey, or had already ended." }),
 });
 const lease = { id: LeaseId, ttlMs: Ttl, leftMs: Type.Integer({ description: "About how long it lasts if nobody renews it." }) };
 export const LeaseResponse = open("LeaseResponse", { ...lease, keys: Type.Array(JsonBytes), cursor: Cursor });

@@ -194,6 +194,11 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations: { summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of leases" }
+      - alert: EpoxyManyLongLeases
+        expr: max by (job, cluster) (epoxy_long_leases / epoxy_long_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
+        for: 10m
+        labels: { severity: ticket }
+        annotations: { summary: "cluster {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of long leases" }
       - alert: EpoxyManyWatchers
         expr: (epoxy_watchers / epoxy_watchers_limit > 0.8) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         for: 10m

@@ -1,6 +1,6 @@
 /** A target for each route of the public API, and another one for each route that can be multiplexed. */
 import { maxHeaderSize } from "node:http";
-import { defaultLimits } from "../../../../protocol/limits.ts";
+import { defaultLimits, fixedLimits } from "../../../../protocol/limits.ts";
 import { MULTIPLEXED_PATH } from "../../../../server/routes/multiplexed.ts";
 import { type Document, type Operation, operationsOf } from "../../../support/openapi.ts";
 import { virtualClock } from "../../../support/virtual-clock.ts";
@@ -41,7 +41,7 @@ export async function routeTargets(t: Ending): Promise<Target[]> {
   );
   const send: Send = (request) => exchange(url, request);
   const document: Document = (await app.inject("/openapi.json")).json();
-  const { lease } = await replica.grantLease({ ttlMs: defaultLimits.leaseTtlMsMax, idempotencyKey: null, timeoutMs: 10_000 });
+  const { lease } = await replica.grantLease({ ttlMs: fixedLimits.leaseTtlMsMax, idempotencyKey: null, timeoutMs: 10_000 });
   const routes: Route[] = [...operationsOf(document), ...(await Promise.all(consolePaths.map((path) => undocumented(send, path))))];
   const targetOf = (
     name: string,
