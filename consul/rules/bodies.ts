@@ -5,8 +5,9 @@ import type { Session } from "./records.ts";
 import { quote, Refusal } from "./refusal.ts";
 import { type Operation, VERBS } from "./verbs.ts";
 
-/** The upper limit is that of a lease. */
-const TTL_MS = { min: 10_000, max: 3_600_000 };
+const HOUR_MS = 3_600_000;
+/** As in Consul. */
+const TTL_MS = { min: 10_000, max: 24 * HOUR_MS };
 /** Consul ends a session after twice its TTL, and Patroni halves its TTL for that reason. */
 const TTL_FACTOR = 2;
 const DELAY_MS_MAX = 60_000;
@@ -66,14 +67,20 @@ export function parseSession(body: Uint8Array, { node, prefixes }: Pick<Session,
       'Epoxy cannot end a session when its node fails: give it a TTL, or "Checks": [] to keep it until it is destroyed',
     );
   if (ttlMs !== 0 && (ttlMs < TTL_MS.min || ttlMs > TTL_MS.max))
-    throw new Refusal(500, `Invalid Session TTL ${quote(ttl)}, must be between 10s and 1h`);
+    throw new Refusal(500, `Invalid Session TTL ${quote(ttl)}, must be between 10s and 24h`);
   if (behavior !== "release" && behavior !== "delete")
     throw new Refusal(500, `Invalid Behavior setting ${quote(behavior)}: give release or delete`);
   const delayMs = Math.min(delayMsOf(fields.get("lockdelay") ?? "15s"), DELAY_MS_MAX);
   return {
     session: { name: text("Name"), node: text("Node") || node, ttl, behavior, delayMs, checks, prefixes },
-    leaseMs: ttlMs === 0 ? null : Math.min(Math.ceil(TTL_FACTOR * ttlMs), TTL_MS.max),
+    leaseMs: ttlMs === 0 ? null : leaseMsOf(ttlMs),
   };
+}
+
+/** A session of up to an hour never takes a long lease, so that it works in a cluster of any format (spec/CONSUL.md step 11). */
+function leaseMsOf(ttlMs: number): number {
+  const leaseMs = Math.ceil(TTL_FACTOR * ttlMs);
+  return ttlMs > HOUR_MS ? leaseMs : Math.min(leaseMs, HOUR_MS);
 }
 
 function checksOf(fields: ReadonlyMap<string, unknown>): string[] {

@@ -67,6 +67,7 @@ for (const [body, leaseMs, delayMs] of [
   [{ ttl: "15.0s", checks: [], lockdelay: "0.001s" }, 30_000, 1],
   [{ TTL: "1m30s", NodeChecks: ["serfHealth"], ServiceChecks: null }, 180_000, 15_000],
   [{ TTL: "1h", LockDelay: 3 }, 3_600_000, 3_000],
+  [{ TTL: "24h", LockDelay: 3 }, 48 * 3_600_000, 3_000],
   [{ Checks: [], LockDelay: 9e12 }, null, 60_000],
 ]) {
   test(`the session ${JSON.stringify(body)} is parsed`, () => {

@@ -31,6 +31,15 @@ test("CONSUL 11: a lock passes on two TTLs after the last renewal, although its 
   assert.equal((await two.send("PUT", `/v1/session/renew/${session}`)).status, 404);
 });
 
+test("CONSUL 11: a session of 24 hours has a lease of 48, and a longer one is refused", async (t) => {
+  const { gatewayAt, cluster } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  const session = await gateway.session({ TTL: "24h" });
+  assert.equal((await gateway.send("PUT", `/v1/session/renew/${session}`)).json[0].TTL, "24h");
+  assert.equal((await cluster.replica(1).lease(session.replaceAll("-", ""))).ttlMs, 48 * 3_600_000);
+  assert.equal((await gateway.send("PUT", "/v1/session/create", JSON.stringify({ TTL: "24h1s" }))).status, 500);
+});
+
 test("CONSUL 12: destroy releases or deletes the keys before it responds, even those just acquired elsewhere", async (t) => {
   const { gatewayAt } = await consulCluster(t);
   const [one, two] = [await gatewayAt(1), await gatewayAt(2)];

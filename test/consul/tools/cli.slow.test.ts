@@ -27,6 +27,11 @@ test("the guide's commands print what it says, and need a token for their keys",
   assert.match(await run(`${consul[1]} catalog services`, 1), /501.*serves only/);
 });
 
+test("the guide's session of 24 hours is created", async (t) => {
+  const script = blockWith("nightly", await startGateways(t));
+  checkOutput(page, script, await createShell(t, { CONSUL_HTTP_TOKEN: tokenOf("CLI") }).run(script));
+});
+
 test("the guide's variables reach a gateway with TLS", options, async (t) => {
   const { run, write } = createShell(t);
   const ca = createCa("ca");
