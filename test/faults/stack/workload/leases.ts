@@ -11,10 +11,16 @@ export const leases: Actor = async (work) => {
       if (await holdAndRevoke(work, client, { key, ttlMs, reads: work.rng.between(1, readsMax) })) revoked.push(key);
     }
   };
-  // The long lease outlives snapshot transfers and restarts.
-  const [checkExpiry] = await Promise.all([keysWithTtl(work), lane("short", 4_000, 3), lane("long", 60_000, 100)]);
+  // The lease of a minute outlives snapshot transfers and restarts.
+  const [checkExpiry, checkLong] = await Promise.all([
+    keysWithTtl(work),
+    keysForAWeek(work),
+    lane("short", 4_000, 3),
+    lane("long", 60_000, 100),
+  ]);
   return async (client) => {
     await checkExpiry(client);
+    await checkLong(client);
     const stored = await listing(work.stack, client, work.prefix);
     for (const key of revoked.filter((each) => stored.has(each)))
       work.stack.violation(`${key} is ${JSON.stringify(stored.get(key))} after its lease was revoked`);
@@ -76,6 +82,7 @@ const keysWithTtl: Actor = async (work) => {
   const prefix = `${work.prefix}ttl/`;
   const refused: string[] = [];
   for (let round = 0; await work.rest(1_500); round++) {
+    // In the simulator 6 s is a long TTL, whose count is stored.
     const [key, ttlMs, client] = [`${prefix}${round}`, rng.pick([2_000, 6_000]), work.client()];
     const options = rng.chance(0.5) ? { ttlMs, idempotencyKey: key } : { ttlMs };
     const put = (by: Client) => attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
@@ -109,5 +116,43 @@ const keysWithTtl: Actor = async (work) => {
     }
     for (; (await listing(stack, client, prefix)).size > 0; await stack.runtime.sleep(500))
       if (passedMs() > EXPIRY_MS) return stack.violation(`keys with a TTL under ${prefix} do not expire`);
+  };
+};
+
+const WEEK_MS = 7 * 24 * 3_600_000;
+
+/** A run is too short to see such a lease end. It would end early if a voter had counted more time than has passed, so that is checked. */
+const keysForAWeek: Actor = async (work) => {
+  const { stack, rng } = work;
+  /** The lease of each key, and the time since the put that granted it began. */
+  const keys = new Map<string, { lease: string; passedMs: () => number }>();
+  const check = async (client: Client, key: string) => {
+    const read = await attempt(client.get(key));
+    if (read.status !== "ok") return;
+    if (read.value === null) return stack.violation(`${key} is gone, although it has a TTL of a week`);
+    const known = keys.get(key);
+    if (known === undefined || known.lease !== read.value.lease) return;
+    const found = await attempt(client.raw(`/v1/leases/${known.lease}`));
+    if (found.status !== "ok") return;
+    const countedMs = WEEK_MS - JSON.parse(new TextDecoder().decode(found.value.bytes)).leftMs;
+    stack.count("long lease: count checked");
+    if (0.98 * countedMs > known.passedMs()) stack.violation(`${countedMs} ms are counted for ${key} after ${known.passedMs()} ms`);
+  };
+  while (await work.rest(1_000)) {
+    // The first key is never written again, so that its count spans all faults.
+    const number = rng.between(0, 2);
+    const [key, client] = [`${work.prefix}week/${number}`, work.client()];
+    if (!keys.has(key) || (number > 0 && rng.chance(0.3))) {
+      const passedMs = stack.runtime.stopwatch();
+      const written = await attempt(client.put(key, "v", { ttlMs: WEEK_MS }));
+      stack.count(`put with a long TTL: ${written.status}`);
+      const read = await attempt(client.get(key));
+      if (written.status === "ok" && read.status === "ok" && read.value?.version === written.value.version)
+        keys.set(key, { lease: read.value.lease as string, passedMs });
+    }
+    if (keys.has(key)) await check(work.client(), key);
+  }
+  return async (client) => {
+    for (const key of keys.keys()) await check(client, key);
   };
 };
