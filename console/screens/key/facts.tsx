@@ -1,4 +1,4 @@
-/** The facts above the tabs of a key: its version, size, lease and status. */
+/** The facts above the tabs of a key: its version, size, lease, TTL and status. */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { fromWire } from "../../../epoxy-client/src/bytes.ts";
@@ -8,6 +8,7 @@ import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { ConsulFacts } from "../../ui/consul.tsx";
 import { Badge } from "../../ui/notice.tsx";
+import { TtlFact } from "./ttl-fact.tsx";
 import type { KeyState, LiveKey } from "./use-key.ts";
 
 export function Facts({
@@ -38,6 +39,7 @@ export function Facts({
         <dt>Lease</dt>
         <dd>{lease === undefined ? "None" : may("read") ? <a href={hrefOf("leases", { lease })}>{leaseText}</a> : leaseText}</dd>
       </div>
+      <TtlFact name={live.key} state={state} />
       <ConsulFacts header={consul} />
       <div>
         <dt>Status</dt>

@@ -1,3 +1,4 @@
+import "./leases.css";
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { formatDuration } from "../../core/format.ts";

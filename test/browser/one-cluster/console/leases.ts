@@ -41,6 +41,35 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     shown.assertNoComplaints();
   });
 
+  test("a key shows its TTL, which can be set, replaced and removed without leaving a lease", async (t) => {
+    const { url } = cluster.api(1);
+    const client = clientAt(t, url);
+    await client.put("leases/trial", "alice");
+    const shown = await openConsole(t, url, "#/key?key=leases/trial");
+    await shown.sees("TTL\nNone");
+    const leases: string[] = [];
+    for (const days of ["7", "2"]) {
+      await shown.press("Set TTL");
+      await shown.page.select("dialog select", "days");
+      await shown.fill("Delete the key after", days, "spinbutton");
+      await shown.checkLooks("key-ttl-dialog");
+      await shown.confirm("Set the TTL", `of ${days} d`);
+      leases.push((await client.get("leases/trial")).lease);
+    }
+    await shown.checkLooks("key-ttl");
+
+    await shown.press("Set TTL");
+    await client.put("leases/trial", "bob", { lease: leases[1] });
+    await shown.press("Remove the TTL");
+    await shown.sees("The key has changed since", "dialog");
+    await shown.press("Cancel");
+    await shown.sees("bob");
+    await shown.press("Set TTL");
+    await shown.confirm("Remove the TTL", "TTL\nNone");
+    assert.deepEqual(await client.get("leases/trial"), { key: "leases/trial", value: "bob", version: 5 });
+    for (const lease of leases) assert.equal(await client.renewLease(lease), false);
+  });
+
   test("a semaphore shows its slots and its newest fencing token", async (t) => {
     const { url } = cluster.api(1);
     const client = clientAt(t, url);

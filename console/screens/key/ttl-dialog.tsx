@@ -1,0 +1,91 @@
+/** Sets or removes the TTL of a key, by writing its value again with another lease or with none. */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { parseLockKey, type WireBytes } from "../../../epoxy-client/src/client.ts";
+import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
+import { consulValueOf } from "../../../input/consul-entries.ts";
+import { fixedLimits } from "../../../protocol/limits.ts";
+import { labelOf } from "../../core/bytes.ts";
+import { useSession } from "../../core/session.ts";
+import { useAction } from "../../core/use-action.ts";
+import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
+import { Dialog } from "../../ui/dialog.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
+import type { KeyState } from "./use-key.ts";
+
+type Props = {
+  readonly name: WireBytes;
+  /** Only the first one counts: a write never replaces a version that the user has not seen. */
+  readonly state: KeyState & { readonly value: WireBytes };
+  onClose(): void;
+};
+
+const UNIT_MS = { seconds: 1_000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
+type Unit = keyof typeof UNIT_MS;
+
+export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
+  const { client } = useSession();
+  const [{ value, version, lease }] = useState(state);
+  const [amount, setAmount] = useState("1");
+  const [unit, setUnit] = useState<Unit>("hours");
+  const { isBusy, error, run } = useAction();
+  const withIdempotencyKey = useIdempotencyKey();
+  const write = async (ttlMs: number | undefined): Promise<void> => {
+    await withIdempotencyKey([ttlMs], (idempotencyKey) => client.put(name, value, { ifVersion: version, ttlMs, idempotencyKey }));
+    // A put with a TTL does this itself. If it fails, the lease expires without a key.
+    if (ttlMs === undefined && lease !== undefined) await client.revokeLease(lease, { ifUnused: true }).catch(() => false);
+    onClose();
+  };
+  const actions = (
+    <>
+      {lease !== undefined && (
+        <button type="button" disabled={isBusy} onClick={() => run(() => write(undefined))}>
+          Remove the TTL
+        </button>
+      )}
+      <button type="submit" class="primary" disabled={isBusy}>
+        Set the TTL
+      </button>
+    </>
+  );
+  const submit = (): void => run(() => write(Math.round(Number(amount) * UNIT_MS[unit])));
+  return (
+    <Dialog title={`TTL of ${labelOf(name, 80)}`} onClose={onClose} onSubmit={submit} actions={actions}>
+      <div class="ttl-fields">
+        <label class="field">
+          Delete the key after
+          <input
+            type="number"
+            required
+            min={1}
+            max={fixedLimits.leaseTtlMsMax / UNIT_MS[unit]}
+            value={amount}
+            onInput={(event) => setAmount(event.currentTarget.value)}
+          />
+        </label>
+        <label class="field">
+          Unit
+          <select value={unit} onChange={(event) => setUnit(event.currentTarget.value as Unit)}>
+            {Object.keys(UNIT_MS).map((each) => (
+              <option key={each}>{each}</option>
+            ))}
+          </select>
+        </label>
+      </div>
+      <p class="muted">
+        The TTL counts from now, and is at most 7 days. The value is written again if the key still has version {version}.
+      </p>
+      {(lease !== undefined || parseLockKey(name) !== null || consulValueOf(value)?.session != null) && (
+        <Notice tone="warning">
+          If a program holds this key, as it does a lock, it may lose the key, and the key no longer ends with that program.
+        </Notice>
+      )}
+      {error instanceof NothingHappened && error.code === "preconditionFailed" ? (
+        <Notice tone="bad">The key has changed since this dialog was opened, so nothing was written. Close it, and check the key.</Notice>
+      ) : (
+        <ErrorNotice error={error} />
+      )}
+      {error instanceof OutcomeUnknown && <p>A retry with the same TTL is safe: the change is applied at most once.</p>}
+    </Dialog>
+  );
+}
