@@ -41,7 +41,7 @@ export type TransactOptions = {
 export type DatabaseName = "Redis" | "PostgreSQL";
 
 /** The reads of a long scan, such as a backup or a snapshot transfer. */
-export type ScanStore = Pick<Store, "read" | "readShort" | "recordIds" | "scanState" | "changes" | "lastChange">;
+export type ScanStore = Pick<Store, "read" | "readShort" | "recordIds" | "scanState" | "changes" | "lastChange" | "oldestChange">;
 
 export type TombstoneIndex = {
   /** The number of tombstones and an estimate of the space that they take. Both are kept by the transactions, so this scans nothing. */
@@ -105,6 +105,8 @@ export type Store = {
   ): Promise<{ readonly changes: readonly { readonly position: string; readonly change: Change }[] } | null>;
   /** Position of the newest change; "0-0" when there is none. */
   lastChange(): Promise<string>;
+  /** The oldest change that is kept; null if there is none. */
+  oldestChange(): Promise<Change | null>;
   /** The digest, the number of replicated records (null: not known) and the position of the newest change, all of the same instant. */
   summary(): Promise<{ readonly digest: bigint; readonly records: number | null; readonly position: string }>;
   /**

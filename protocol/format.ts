@@ -19,6 +19,7 @@ export const defaultFormats: Formats = Object.freeze({
 const PURGING = 1_000;
 export const FIRST_PURGING_FORMAT = 5;
 export const FIRST_SHORT_COMMIT_FORMAT = 6;
+export const FIRST_DELETED_VALUES_FORMAT = 7;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {

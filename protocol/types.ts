@@ -192,6 +192,8 @@ export type KeyState = {
 };
 /** What a key had before a write. */
 export type PreviousState = Pick<KeyState, "value" | "version">;
+/** What a key had when it was deleted. A null value was not recorded here. */
+export type DeletedState = { readonly value: Bytes | null; readonly lease: LeaseId | null };
 /** A live lease. `renewals` counts its renewals. */
 export type LeaseState = { readonly ttlMs: number; readonly renewals: number };
 /** What a replica keeps of an executed entry that had an idempotency key. */
@@ -377,4 +379,6 @@ export type Change = {
   readonly writes: readonly Write[];
   /** The state that each write of a value replaced, in the same order. Absent: no one watched for them. Only this replica has them. */
   readonly previous?: readonly PreviousState[];
+  /** Since format 7: when this replica executed it, by its wall clock, and the state that each tombstone replaced. Only this replica has them. */
+  readonly details?: { readonly atMs: number; readonly deleted: readonly DeletedState[] };
 };

@@ -1,6 +1,7 @@
 /** Executes committed instances: PROPOSAL 52 to 56. One transaction applies whole components, or nothing. */
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
+import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
 import { covers, frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
@@ -8,11 +9,12 @@ import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type { Change, Deps, Epoch, Frontier, InstanceId, Slot } from "../../protocol/types.ts";
 import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
-import { applyWrites, type Context } from "../core/context.ts";
+import { applyWrites, type Context, clusterFormat } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 import { undecided } from "../core/read-instances.ts";
 import type { RecordRef, Transaction } from "../ports.ts";
+import { withDeleted } from "./deleted.ts";
 import { withPrevious } from "./previous.ts";
 import { shareOf, touchedByExecuting } from "./touched.ts";
 
@@ -94,14 +96,18 @@ export function executeInFewRuns(ctx: Context, id: InstanceId): (tx: Transaction
 }
 
 /** Runs the components in order, until their values, results and previous values fill one transaction. The last two are known only now. */
-function runComponents({ clock, limits }: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
+function runComponents(ctx: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
+  const { limits } = ctx;
+  const wallMs = ctx.clock.wallMs();
+  const isDeletedKept = clusterFormat(ctx) >= FIRST_DELETED_VALUES_FORMAT;
   const changes: Change[] = [];
   const previous = tx.get("previous", "");
-  const isPreviousKept = previous !== null && previous.untilMs > clock.wallMs();
+  const isPreviousKept = previous !== null && previous.untilMs > wallMs;
   let bytes = 0;
   for (const component of components) {
     const step = executeComponents(tx, [component], limits);
-    const made = isPreviousKept ? withPrevious(tx, step.changes, limits) : step.changes;
+    const watched = isPreviousKept ? withPrevious(tx, step.changes, limits) : step.changes;
+    const made = isDeletedKept ? withDeleted(tx, watched, wallMs, limits) : watched;
     applyWrites(tx, step.writes);
     for (const change of made) {
       tx.append(change);

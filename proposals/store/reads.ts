@@ -27,6 +27,7 @@ export function createReads(
     decoded.set(bytes, known);
     return known;
   }
+  const changeOf = (bytes: Uint8Array): Change | null => (bytes.length === REPLACED.length ? null : codec.decodeChange(bytes));
 
   return {
     async read<K extends RecordKind>(kind: K, ids: readonly string[]) {
@@ -52,7 +53,7 @@ export function createReads(
       if (!complete) return null;
       const changes: { position: string; change: Change }[] = [];
       for (const { position: at, bytes } of entries) {
-        const change = bytes.length === REPLACED.length ? null : codec.decodeChange(bytes);
+        const change = changeOf(bytes);
         if (change === null) return changes.length === 0 ? null : { changes };
         changes.push({ position: writePosition(at), change });
       }
@@ -60,6 +61,11 @@ export function createReads(
     },
     async lastChange() {
       return writePosition((await backend.entries(0, 0)).last);
+    },
+    async oldestChange() {
+      // The stream of a replica that has joined begins with the mark of its snapshot.
+      const { entries } = await backend.entries(0, 2);
+      return entries.reduce<Change | null>((found, { bytes }) => found ?? changeOf(bytes), null);
     },
   };
 }

@@ -32,4 +32,5 @@ export const bounds = {
   ProcessNotes: UNBOUNDED,
   PreviousStates: UNBOUNDED,
   LeaseCounts: UNBOUNDED,
+  DeletedStates: UNBOUNDED,
 } as const;

@@ -23,6 +23,7 @@ import { samePayload } from "../value.ts";
 import * as bare from "./bare.ts";
 import * as copied from "./generated/copied-v1.ts";
 import * as counts from "./generated/counts-v1.ts";
+import * as deleted from "./generated/deleted-v1.ts";
 import * as format from "./generated/format-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
@@ -133,18 +134,23 @@ function readChain(bc: bare.ByteCursor, formats: Formats): ChainRecord {
   return { links: links.map((link, i) => withFormat(link, found[i] ?? 1)) };
 }
 
-/** Only a change with the states that it replaced has format 2. */
+/** A change with details has format 3. Of the others, only one with the states that it replaced has format 2. */
 function writeChange(bc: bare.ByteCursor, change: Change): void {
-  bare.writeU8(bc, change.previous === undefined ? 1 : 2);
+  const hasPrevious = change.previous !== undefined;
+  bare.writeU8(bc, change.details !== undefined ? 3 : hasPrevious ? 2 : 1);
   v1.writeChange(bc, changeToWire(change));
-  if (change.previous !== undefined) previous.writePreviousStates(bc, change.previous);
+  if (change.details !== undefined) deleted.writeChangeDetails(bc, { ...change.details, hasPrevious });
+  if (hasPrevious) previous.writePreviousStates(bc, change.previous);
 }
 
 function readChange(bc: bare.ByteCursor): Change {
   const first = bare.readU8(bc);
-  if (first !== 1 && first !== 2) bare.malformed(bc, "unknown record format");
+  if (first < 1 || first > 3) bare.malformed(bc, "unknown record format");
+  const withPrevious = (change: Change): Change => ({ ...change, previous: previous.readPreviousStates(bc) });
   const change = changeFromWire(v1.readChange(bc));
-  return first === 1 ? change : { ...change, previous: previous.readPreviousStates(bc) };
+  if (first !== 3) return first === 1 ? change : withPrevious(change);
+  const { hasPrevious, ...details } = deleted.readChangeDetails(bc);
+  return hasPrevious ? withPrevious({ ...change, details }) : { ...change, details };
 }
 
 /** Only a key that belongs to a lease has record format 2, and only one with a `note` field has format 3. */

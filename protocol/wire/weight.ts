@@ -5,7 +5,7 @@ import type { Bytes, Change, Command, Deps, Entry, Expectation, Value, Write } f
 const ID_BYTES = 6;
 const LEASE_BYTES = 16;
 /** Upper bounds for the tags, lengths and numbers around the keys and values of a change. */
-const FRAMING_BYTES = { change: 32, write: 96, previous: 16 };
+const FRAMING_BYTES = { change: 48, write: 96, previous: 16 };
 
 /** The size of a value with its deps. Where thousands of instances wait for each other, most of it is deps. */
 export function instanceWeight(value: Value, { explicit }: Deps): number {
@@ -60,13 +60,15 @@ function bytesWeight(value: Bytes | null): number {
   return 8 + (value === null ? 0 : value.length);
 }
 
-/** An upper bound of the stored size of a change, with its checksum and its previous values. */
+/** An upper bound of the stored size of a change, with its checksum and the values that it replaced. */
 export function changeWeight(change: Change): number {
   return change.writes.reduce((sum, write) => sum + writeWeight(write), FRAMING_BYTES.change + previousWeight(change));
 }
 
-export function previousWeight({ previous = [] }: Change): number {
-  return previous.reduce((sum, { value }) => sum + FRAMING_BYTES.previous + (value?.length ?? 0), 0);
+/** The previous and the deleted values. The rest of a deleted state fits into the framing of its tombstone. */
+export function previousWeight({ previous = [], details }: Change): number {
+  const deleted = details?.deleted.reduce((sum, { value }) => sum + (value?.length ?? 0), 0) ?? 0;
+  return previous.reduce((sum, { value }) => sum + FRAMING_BYTES.previous + (value?.length ?? 0), deleted);
 }
 
 function writeWeight(write: Write): number {

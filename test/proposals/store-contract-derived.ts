@@ -44,6 +44,7 @@ export function derivedTests(check: CheckFn): void {
   check("returns changes in order and in pages, and null for a position that is not retained", async ({ open }) => {
     const store = await open({ changesMax: 5 });
     assert.equal(await store.lastChange(), "0-0");
+    assert.equal(await store.oldestChange(), null);
     assert.deepEqual(await store.changes("", 10), { changes: [] });
     assert.deepEqual(await store.changes("0-0", 10), { changes: [] });
     const change = (position: number): Change => ({ instance: id(1, position), writes: [put("a", `${position}`, position)] });
@@ -92,6 +93,7 @@ export function derivedTests(check: CheckFn): void {
       const last = Number((await store.lastChange()).slice(2));
       let first = last + 1;
       while (first > 1 && (await store.changes(`0-${first - 2}`, 1)) !== null) first--;
+      assert.deepEqual(await store.oldestChange(), (await store.changes(`0-${first - 1}`, 1))?.changes[0]?.change ?? null);
       return { first, last };
     };
     for (let i = 1; i <= 10; i++) await store.transact((tx) => tx.append(change(i, 1_000)));

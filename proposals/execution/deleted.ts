@@ -1,0 +1,59 @@
+/** The time and the deleted values of a change, for undelete (spec/KEYS.md, "Deleted values"). They must never make an execution fail. */
+import type { Limits } from "../../protocol/limits.ts";
+import type { Change, DeletedState, Key, KeyState, View, Write } from "../../protocol/types.ts";
+import { changeWeight } from "../../protocol/wire/weight.ts";
+
+/** A deleted key, with the version of its tombstone. */
+export type Deletion = DeletedState & { readonly key: Key; readonly version: number };
+
+const NONE: readonly DeletedState[] = [];
+
+/**
+ * Adds the details to the changes of one component. Deleted values get what the changes and their previous values leave of
+ * `encodedBytesMax`, one by one. The lease is always recorded: `changeWeight` has room for it in the framing of the tombstone.
+ *
+ * @param before the state before the component
+ */
+export function withDeleted(before: View, changes: readonly Change[], wallMs: number, limits: Limits): Change[] {
+  const atMs = Math.max(0, Math.floor(wallMs));
+  if (!changes.some(({ writes }) => writes.some(isDelete)))
+    return changes.map((change) => ({ ...change, details: { atMs, deleted: NONE } }));
+  const latest = new Map<string, KeyState | null>();
+  let bytesLeft = changes.reduce((left, change) => left - changeWeight(change), limits.encodedBytesMax);
+  return changes.map((change) => {
+    const deleted: DeletedState[] = [];
+    for (const write of change.writes) {
+      if (write.kind !== "value") continue;
+      if (isDelete(write)) {
+        const { value = null, lease = null } = (latest.has(write.id) ? latest.get(write.id) : before.get("value", write.id)) ?? {};
+        const isKept = value !== null && change.previous === undefined && value.length <= bytesLeft;
+        if (isKept) bytesLeft -= value.length;
+        deleted.push({ value: isKept ? value : null, lease });
+      }
+      latest.set(write.id, write.record);
+    }
+    return { ...change, details: { atMs, deleted } };
+  });
+}
+
+/** The deletions of a change in the order of its writes. A change of an older cluster format has none. */
+export function deletionsOf({ writes, previous, details }: Change): Deletion[] {
+  if (details === undefined || details.deleted.length === 0) return [];
+  const deletions: Deletion[] = [];
+  for (const [at, write] of writes.filter((each) => each.kind === "value").entries()) {
+    const state = details.deleted[deletions.length];
+    if (state === undefined || write.record?.value !== null) continue;
+    deletions.push({
+      key: write.id as Key,
+      version: write.record.version,
+      lease: state.lease,
+      value: previous?.[at]?.value ?? state.value,
+    });
+  }
+  return deletions;
+}
+
+/** Purging a tombstone drops the record, and is no delete. */
+function isDelete(write: Write): boolean {
+  return write.kind === "value" && write.record?.value === null;
+}
