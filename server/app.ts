@@ -27,6 +27,7 @@ import { requireWholeBody } from "./http/whole-bodies.ts";
 import { addBackupRoute } from "./routes/backup.ts";
 import { addClusterRoutes } from "./routes/cluster.ts";
 import { addConsoleRoutes } from "./routes/console.ts";
+import { addDeletionsRoute } from "./routes/deletions.ts";
 import { addDocsRoutes } from "./routes/docs.ts";
 import { addHealthRoutes } from "./routes/health.ts";
 import { addInstanceRoutes } from "./routes/instances.ts";
@@ -116,6 +117,7 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addProposalRoutes(app, deps, admission);
   addReadsRoute(app, deps, admission);
   addListRoutes(app, deps, admission);
+  addDeletionsRoute(app, deps, admission);
   await addKvRoutes(app, deps, admission);
   addLeaseRoutes(app, deps, admission);
   addMultiplexedRoute(app, deps, { admission, observers });

@@ -1,6 +1,6 @@
 /** The console's data for one key: its value, its last versions, and the instances that touched it, with their dependencies. */
 
-import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
+import { FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
 import { keyFootprint } from "../../protocol/conflict.ts";
 import { hasDep } from "../../protocol/deps.ts";
 import { instanceName, slotOf } from "../../protocol/ids.ts";
@@ -8,8 +8,10 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceId, InstanceRecord, Key, LeaseId } from "../../protocol/types.ts";
 import { earlierFirst } from "../../protocol/value.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
+import { searchChanges } from "../changes/search.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type JsonBytes, keyToJson } from "../http/json.ts";
+import { writesOf } from "./key-history.ts";
 import { previewOf, type ValuePreview } from "./value-preview.ts";
 
 export type KeyView = {
@@ -34,11 +36,11 @@ export type InstanceNode = {
   /** Only dependencies on instances in this view, without the transitive ones. */
   readonly deps: readonly string[];
 };
-type Deps = Pick<AppDeps, "replica" | "store" | "limits">;
+type Deps = Pick<AppDeps, "replica" | "store" | "limits" | "clock">;
 
 const VERSIONS_MAX = 10;
 const INSTANCES_MAX = 12;
-/** Bounds the search, as does `limits.pageBytesMax`: each open page polls it, on the store connection that votes use. */
+/** Bounds the search, as does `limits.pageBytesMax`: each open page polls it, and on Redis over the connection that votes use. */
 const CHANGES_MAX = 4_000;
 
 export async function keyView(deps: Deps, key: Key): Promise<KeyView> {
@@ -75,34 +77,14 @@ async function firstInstances({ store, limits }: Deps, ids: readonly InstanceId[
 
 type Version = ValuePreview & { readonly instance: InstanceId };
 
-/** Searches the changes backwards. Their positions are `0-N`, and N grows by one for each change. */
-async function lastVersions({ store, limits }: Deps, key: Key): Promise<{ versions: Version[]; searched: number }> {
+async function lastVersions(deps: Deps, key: Key): Promise<{ versions: Version[]; searched: number }> {
   const versions: Version[] = [];
-  let end = Number((await store.lastChange()).split("-").at(-1));
-  let searched = 0;
-  let count = FIRST_PAGE_SIZE;
-  for (let bytes = 0; end > 0 && searched < CHANGES_MAX && bytes < limits.pageBytesMax && versions.length < VERSIONS_MAX; ) {
-    const from = Math.max(0, end - count);
-    const page = await store.changes(`0-${from}`, end - from);
-    if (page === null) {
-      // The range includes a trimmed change. Smaller ranges reach the changes after it.
-      if (end - from === 1) break;
-      count = Math.ceil((end - from) / 2);
-      continue;
-    }
-    for (const { change } of [...page.changes].reverse()) {
-      for (const write of [...change.writes].reverse()) {
-        if (write.kind !== "value" || write.id !== key || write.record === null) continue;
-        versions.push({ ...previewOf(write.record), instance: change.instance });
-      }
-    }
-    const sizes = page.changes.map(({ change }) => changeBytes(change));
-    end = from;
-    searched += sizes.length;
-    bytes += sumOf(sizes);
-    count = nextPageSize(sizes, limits.pageBytesMax);
-  }
-  return { versions: versions.slice(0, VERSIONS_MAX), searched };
+  const { changes } = await searchChanges(deps, {
+    changesMax: CHANGES_MAX,
+    itemsOf: (change) => writesOf(change, key),
+    take: ({ state }, { instance }) => (versions.push({ ...previewOf(state), instance }) < VERSIONS_MAX ? "more" : "done"),
+  });
+  return { versions, searched: changes };
 }
 
 /** Exported for its test. */

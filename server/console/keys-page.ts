@@ -2,6 +2,7 @@
 
 import { type ConsulHeader, headerOf } from "../../input/consul-entries.ts";
 import { decodeConsulValue } from "../../input/consul-value.ts";
+import type { KeyEntry } from "../../proposals/api.ts";
 import { FIRST_PAGE_SIZE, nextPageSize, sumOf } from "../../proposals/core/page-size.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, LeaseId } from "../../protocol/types.ts";
@@ -42,7 +43,7 @@ type Scan = {
   probe: number;
 };
 
-const ROWS_MAX = 100;
+export const ROWS_MAX = 100;
 const NAMES_MAX = 20_000;
 /** In a listing, most of the names that are read together may be in one folder, which is then skipped. */
 const NAMES_TOGETHER = { listing: ROWS_MAX + 1, search: 1_000 };
@@ -105,24 +106,18 @@ async function readRun({ store, limits }: Deps, scan: Scan, keys: readonly Key[]
   scan.next = keys.at(-1) ?? scan.next;
   if (folder === "") {
     scan.together = nextPageSize(sizes, limits.pageBytesMax - scan.bytes);
-    for (const [i, state] of states.entries()) {
-      if (state?.value == null) continue;
-      const { value, version, lease } = state;
-      const consul = decodeConsulValue(value);
-      scan.rows.push({
-        kind: "key",
-        key: keyToJson(keys[i] as Key),
-        valueBytes: value.byteLength,
-        version,
-        ...(lease && { lease }),
-        ...(consul && { consul: headerOf(consul) }),
-      });
-    }
+    for (const [i, state] of states.entries()) if (state?.value != null) scan.rows.push(keyRowOf({ ...state, key: keys[i] as Key }));
   } else if (states.some((state) => state?.value != null)) {
     scan.rows.push({ kind: "folder", key: keyToJson(folder as Key) });
     scan.next = folder.padEnd(fixedLimits.keyBytesMax, "\xff") as Key;
     scan.probe = 1;
   } else scan.probe = Math.min(2 * scan.probe, PROBE_MAX);
+}
+
+export function keyRowOf({ key, value, version, lease }: KeyEntry): KeyRow {
+  const consul = value === null ? null : decodeConsulValue(value);
+  const valueBytes = value?.byteLength ?? 0;
+  return { kind: "key", key: keyToJson(key), valueBytes, version, ...(lease && { lease }), ...(consul && { consul: headerOf(consul) }) };
 }
 
 /** Only ASCII letters: the other characters of a key stand for bytes. */

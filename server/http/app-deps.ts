@@ -33,7 +33,10 @@ export type AppDeps = {
   readonly limits: Limits;
   readonly formats: Formats;
   readonly replica: Replica;
-  readonly store: Pick<Store, "database" | "scans" | "changes" | "lastChange" | "recordIds" | "read" | "readCached">;
+  readonly store: Pick<
+    Store,
+    "database" | "scans" | "changes" | "lastChange" | "oldestChange" | "recordIds" | "read" | "readShort" | "readCached"
+  >;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: FastifyBaseLogger;

@@ -2,10 +2,12 @@
 
 import { randomBytes } from "node:crypto";
 import type { FastifyInstance } from "fastify";
+import type { ListInput } from "../../proposals/api.ts";
 import { instanceName } from "../../protocol/ids.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
 import { checkPermission } from "../access/tokens.ts";
 import { hasWorker } from "../console/has-worker.ts";
-import { type KeysPage, keysPage } from "../console/keys-page.ts";
+import { type KeysPage, keyRowOf, keysPage, ROWS_MAX } from "../console/keys-page.ts";
 import { leasesView } from "../console/leases-view.ts";
 import { type Others, OWN_PATH, type OwnView, type Place } from "../console/others.ts";
 import { instanceEverywhere, type OverviewPart, overview } from "../console/overview.ts";
@@ -24,6 +26,7 @@ import { readTokenBase } from "./leases.ts";
 import { candidateCheck } from "./members/candidate-check.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 import { reconfigurationSoon } from "./reconfiguration.ts";
+import { valueSearch } from "./value-search.ts";
 
 /** Instances that are undecided for less time are not shown as stuck. */
 const STUCK_AFTER_MS = 2_000;
@@ -39,11 +42,12 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, { admissio
   const readSomeKeys = { ...read, config: { ...read.config, checksKeys: true as const } };
   app.get("/console/session", readSomeKeys, async ({ permissions }) => sessionView(deps.replica, permissions));
   app.get("/console/keys", readSomeKeys, async ({ originalUrl, permissions }): Promise<KeysPage> => {
-    const { search = "", cursor = "", ...query } = parseQuery(originalUrl, ["prefix", "search", "cursor"]);
+    const { search = "", contains = "", cursor = "", ...query } = parseQuery(originalUrl, ["prefix", "search", "contains", "cursor"]);
     const prefix = prefixOf(query.prefix);
     checkPermission(permissions, "read", prefix);
     const after = keyOfCursor(cursor);
-    const { next, ...page } = await admission.readPage(() => keysPage(deps, { prefix, search, after }));
+    const load = () => (contains === "" ? keysPage(deps, { prefix, search, after }) : matchesPage(deps, { prefix, after }, contains));
+    const { next, ...page } = await admission.readPage(load);
     return { ...page, cursor: cursorOf(next) };
   });
   app.get(OWN_PATH, read, () => ownView(deps));
@@ -68,6 +72,13 @@ export function addConsoleRoutes(app: FastifyInstance, deps: AppDeps, { admissio
   app.get("/console/token-base", read, async ({ headers }) => ({ tokenBase: await readTokenBase(deps, timeoutOf(headers)) }));
   app.get("/console/candidate", { ...read, config: { scope: "admin" } }, (request) => candidateCheck(deps, others, request));
   addConsoleKeyRoutes(app, deps, admission, others);
+}
+
+/** One page of a search in values. */
+async function matchesPage({ replica }: AppDeps, range: Pick<ListInput, "prefix" | "after">, text: string): ReturnType<typeof keysPage> {
+  const search = valueSearch(text, { ...range, limit: ROWS_MAX, delimiter: "", read: "local", timeoutMs: fixedLimits.timeoutDefaultMs });
+  const { entries, searched, next } = search.matchesOf(await replica.list(search.input));
+  return { rows: entries.map(keyRowOf), scanned: searched, next };
 }
 
 /** This datacenter's part of an overview. Only the coordinator's datacenter queries Temporal, so an overview costs one query at most. */

@@ -14,8 +14,20 @@ import { MaxAgeMs, maxAgeOfQuery, readBounded, type Served } from "./max-age.ts"
 import { cursorOf, keyOfCursor, limitOf, pageParameters, prefixOf } from "./pages.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
 import { ListResponse } from "./schemas/keys.ts";
+import { TEXT_BYTES_MAX, valueSearch } from "./value-search.ts";
 
-const LIST_PARAMETERS = ["prefix", "limit", "cursor", "read", "maxAgeMs", "delimiter", "keysOnly", "countOnly", "tombstones"] as const;
+const LIST_PARAMETERS = [
+  "prefix",
+  "limit",
+  "cursor",
+  "read",
+  "maxAgeMs",
+  "delimiter",
+  "keysOnly",
+  "countOnly",
+  "tombstones",
+  "contains",
+] as const;
 const LIST_MODES = ["local", "linearizable"] as const;
 
 const flag = (description: string) => Type.Optional(Type.Boolean({ description }));
@@ -44,6 +56,11 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
     keysOnly: flag("Leaves the values out."),
     countOnly: flag("Returns the number of the page's entries and folders instead of listing them."),
     tombstones: flag("Also lists deleted keys, until they are purged. They have `deleted`, the version of their deletion, and no value."),
+    contains: Type.Optional(
+      Type.String({
+        description: `Lists only the keys whose value contains these bytes, at most ${TEXT_BYTES_MAX}. A request searches at most ${fixedLimits.listEntriesMax} keys, and \`searched\` has their number.`,
+      }),
+    ),
   });
   const schema = {
     tags: ["kv"],
@@ -70,11 +87,13 @@ function addListRoute(app: FastifyInstance, deps: AppDeps, admission: Admission)
       tombstones: booleanOf(query.tombstones, "query.tombstones"),
       timeoutMs: timeoutOf(request.headers),
     };
-    const { result: found, read: served } = await readPage(deps, admission, input, maxAgeOfQuery(query));
-    const next = cursorOf(found.next);
-    if (countOnly) return { count: found.entries.length + found.folders.length, cursor: next, read: served };
+    const search = query.contains === undefined ? null : valueSearch(query.contains, input);
+    const { result, read: served } = await readPage(deps, admission, search?.input ?? input, maxAgeOfQuery(query));
+    const found: ListPage & { readonly searched?: number } = search?.matchesOf(result) ?? result;
+    const rest = { cursor: cursorOf(found.next), read: served, searched: found.searched };
+    if (countOnly) return { count: found.entries.length + found.folders.length, ...rest };
     const entries = found.entries.map((entry) => listed(entry, keysOnly));
-    return { entries, ...(input.delimiter === "" ? {} : { folders: found.folders.map(keyToJson) }), cursor: next, read: served };
+    return { entries, ...(input.delimiter === "" ? {} : { folders: found.folders.map(keyToJson) }), ...rest };
   });
 }
 

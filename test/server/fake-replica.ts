@@ -180,6 +180,7 @@ export function fakeChanges(): AppDeps["store"] & { push(change: Change): void; 
       kept = position;
     },
     lastChange: async () => `0-${all.length}`,
+    oldestChange: async () => null,
     recordIds: async () => [],
     read: async () => [],
     readCached: async () => [],

@@ -99,6 +99,8 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   await call("deleteKey", 412, { at: "c", headers: { "if-match": '"9"' } });
   await call("deleteKey", 200, { at: "c" });
   await call("deletePrefix", 200, { query: "prefix=c" });
+  await call("listDeletions", 200);
+  await call("listDeletions", 400, { query: "cursor=x" });
 }
 
 /** These need Temporal or other datacenters, so a fake replica accepts them. */

@@ -67,9 +67,26 @@ export const ListResponse = open("ListResponse", {
   entries: Type.Optional(Type.Array(open("ListedEntry", { ...entry, value: Type.Optional(JsonBytes), deleted }))),
   folders: Type.Optional(Type.Array(JsonBytes, { description: "Each ends with the delimiter. As a prefix, it lists the next level." })),
   count: Type.Optional(Type.Integer()),
+  searched: Type.Optional(Type.Integer({ description: "With `contains`: the number of keys whose values this request searched." })),
   cursor: Cursor,
 });
 export const DeletedResponse = open("DeletedResponse", { deleted: Type.Integer(), cursor: Cursor });
+
+const time = (description: string) => Type.Integer({ format: "int64", description: `${description}, in milliseconds since 1970.` });
+const Deletion = open(
+  "Deletion",
+  { ...entry, atMs: time("When this datacenter executed the delete") },
+  {
+    description:
+      "`version` is that of the deletion. `value` and `lease` are what the key had before. A null value was too large to be recorded.",
+  },
+);
+export const DeletionsResponse = open("DeletionsResponse", {
+  deletions: Type.Array(Deletion),
+  cursor: Cursor,
+  searchedToMs: Type.Optional(time("The time of the oldest change that this request searched")),
+  oldestMs: Type.Optional(time("On the first page: the time of the oldest change that the datacenter keeps")),
+});
 
 const ChangedKey = open("ChangedKey", {
   ...entry,

@@ -10,6 +10,7 @@ import { nextPageSize } from "../../../proposals/core/page-size.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { Change, Key } from "../../../protocol/types.ts";
+import { streamName } from "../../changes/search.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { entryToJson, valueToJson } from "../../http/json.ts";
 import { assertActive } from "../active.ts";
@@ -167,11 +168,6 @@ function toWatched(change: Change, at: { readonly stream: string; readonly previ
   });
   const sizes = values.map(({ key, state, before }) => key.length + (state.value?.length ?? 0) + (before?.value?.length ?? 0));
   return { previous, position, events, bytes: sizes.reduce((sum, size) => sum + ENTRY_BYTES + size, ENTRY_BYTES) };
-}
-
-/** Identifies the storage that positions refer to. Positions from another datacenter, or from before a restore, are meaningless here. */
-export function streamName({ replica }: Pick<AppDeps, "replica">): string {
-  return replica.report().incarnation.slice(0, 12);
 }
 
 /** A FIFO semaphore: runs at most `most` functions concurrently. */

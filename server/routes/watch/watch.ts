@@ -8,13 +8,14 @@ import { EpoxyError } from "../../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../../protocol/limits.ts";
 import type { Key } from "../../../protocol/types.ts";
 import { checkPermission } from "../../access/tokens.ts";
+import { streamName } from "../../changes/search.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { booleanOf, checkKey, expected, parseQuery } from "../../http/json.ts";
 import { assertActive } from "../active.ts";
 import { WatchHeaders } from "../schemas/headers.ts";
 import { WatchResponse } from "../schemas/keys.ts";
 import { createFreshness, type Freshness, type Mark, numberOf } from "./freshness.ts";
-import { createRecentChanges, type RecentChanges, streamName } from "./recent-changes.ts";
+import { createRecentChanges, type RecentChanges } from "./recent-changes.ts";
 import { createWatchBuffers, type WatchBuffers } from "./watch-buffers.ts";
 
 /** A heartbeat keeps proxies from closing a quiet stream, and shows each side when the other one is gone. */

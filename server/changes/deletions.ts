@@ -1,0 +1,54 @@
+/** Finds the deleted keys of a prefix and their last values in the change stream (spec/KEYS.md, "Deleted values"). */
+import { type Deletion, deletionsOf } from "../../proposals/execution/deleted.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import type { Key } from "../../protocol/types.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { type SearchDeps, searchChanges, streamName } from "./search.ts";
+
+export type DeletionsPage = {
+  readonly deletions: readonly (Deletion & { readonly atMs: number })[];
+  readonly cursor: string | null;
+  readonly searchedToMs: number | undefined;
+  readonly oldestMs: number | undefined;
+};
+type Deps = SearchDeps & Pick<AppDeps, "replica">;
+
+/** A page ends after this many bytes, so that it usually fits into the one proposal that restores it. */
+const PAGE_SHARE = 1 / 4;
+
+/** @throws EpoxyError badRequest, notReady */
+export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean, cursor: string | undefined): Promise<DeletionsPage> {
+  const { store, replica, limits } = deps;
+  // A local read fails while the replica has no complete snapshot.
+  await replica.read("\0" as Key, "local", fixedLimits.timeoutDefaultMs);
+  const { format } = replica.report();
+  if (format < FIRST_DELETED_VALUES_FORMAT) {
+    const message = `deleted values are recorded from format ${FIRST_DELETED_VALUES_FORMAT} of the cluster on, which has format ${format}`;
+    throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`);
+  }
+  const stream = `${streamName(deps)}:`;
+  if (cursor !== undefined && !cursor.startsWith(stream))
+    throw new EpoxyError("badRequest", "the cursor is not from this datacenter's change stream: start again", { where: "query.cursor" });
+  const newest = new Map<Key, DeletionsPage["deletions"][number]>();
+  let bytes = 0;
+  const searched = await searchChanges(deps, {
+    cursor: cursor?.slice(stream.length),
+    itemsOf: (change) => deletionsOf(change).filter(({ key }) => key !== "" && isWanted(key)),
+    take(deletion, { details }) {
+      if (newest.has(deletion.key)) return "more";
+      newest.set(deletion.key, { ...deletion, atMs: details?.atMs ?? 0 });
+      bytes += deletion.key.length + (deletion.value?.length ?? 0);
+      return newest.size >= fixedLimits.commandsMax || bytes >= limits.pageBytesMax * PAGE_SHARE ? "full" : "more";
+    },
+  });
+  // Versions never repeat, so a deletion is the key's last change exactly if the key still has its tombstone.
+  const states = newest.size === 0 ? [] : await store.readShort("value", [...newest.keys()]);
+  return {
+    deletions: [...newest.values()].filter(({ version }, i) => states[i]?.version === version),
+    cursor: searched.cursor === null ? null : stream + searched.cursor,
+    searchedToMs: searched.atMs,
+    oldestMs: cursor === undefined ? (await store.oldestChange())?.details?.atMs : undefined,
+  };
+}

@@ -1,0 +1,77 @@
+/** Searches this datacenter's change stream backwards. It has no index by key, so each request covers a bounded part of it. */
+import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER, sumOf } from "../../proposals/core/page-size.ts";
+import type { Change } from "../../protocol/types.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { expected } from "../http/json.ts";
+
+export type SearchDeps = Pick<AppDeps, "store" | "limits" | "clock">;
+export type Search<Item> = {
+  /** Continues an earlier search. Default: the search starts at the newest change. */
+  readonly cursor?: string | undefined;
+  readonly changesMax?: number;
+  /** What the search wants of a change, in the order of its writes. A cursor counts only these, so it says nothing about other keys. */
+  itemsOf(change: Change): readonly Item[];
+  /** Gets the items, the newest first. "full" ends the request after this item, and "done" ends the search. */
+  take(item: Item, change: Change, position: number): "more" | "full" | "done";
+};
+export type Searched = {
+  /** null: the search is done, or no older change is kept. */
+  readonly cursor: string | null;
+  readonly changes: number;
+  /** The time of the oldest searched change that has one. */
+  readonly atMs: number | undefined;
+};
+
+/** The bounds of one request, together with `limits.pageBytesMax`. */
+const CHANGES_MAX = 10_000;
+const SEARCH_MS_MAX = 1_000;
+
+/** Identifies the storage that positions refer to. Positions from another datacenter, or from before a restore, are meaningless here. */
+export function streamName({ replica }: Pick<AppDeps, "replica">): string {
+  return replica.report().incarnation.slice(0, 12);
+}
+
+/** Positions are `0-N`, and N grows by one for each change. @throws EpoxyError badRequest */
+export async function searchChanges<Item>({ store: own, limits, clock }: SearchDeps, search: Search<Item>): Promise<Searched> {
+  const store = own.scans ?? own;
+  const given = search.cursor === undefined ? null : parseCursor(search.cursor);
+  const last = Number((await store.lastChange()).split("-").at(-1));
+  const deadlineMs = clock.monotonicMs() + SEARCH_MS_MAX;
+  const first = Math.min(given?.position ?? last, last);
+  // A change that an earlier request did not finish may be very large.
+  let [end, count, bytes] = [first, Number.isFinite(given?.index) ? 1 : FIRST_PAGE_SIZE, 0];
+  let atMs: number | undefined;
+  const endAt = (cursor: string | null): Searched => ({ cursor, changes: first - end, atMs });
+  while (end > 0) {
+    count = Math.min(count, end);
+    const changes = (await store.changes(`0-${end - count}`, count))?.changes.map(({ change }) => change) ?? [];
+    if (changes.length < count) {
+      // The range includes a trimmed or corrupt change. Smaller ranges reach the changes after it.
+      if (count === 1) break;
+      count = Math.ceil(count / 2);
+      continue;
+    }
+    for (const change of changes.toReversed()) {
+      atMs = change.details?.atMs ?? atMs;
+      const items = search.itemsOf(change);
+      const position = end--;
+      for (let index = Math.min(items.length, position === given?.position ? given.index : items.length) - 1; index >= 0; index--) {
+        const next = search.take(items[index] as Item, change, position);
+        if (next !== "more") return endAt(next === "done" ? null : `${position}.${index}`);
+      }
+    }
+    const sizes = changes.map(changeBytes);
+    bytes += sumOf(sizes);
+    const isSpent = first - end >= (search.changesMax ?? CHANGES_MAX) || bytes >= limits.pageBytesMax || clock.monotonicMs() >= deadlineMs;
+    if (isSpent && end > 0) return endAt(String(end));
+    count = nextPageSize(sizes, limits.pageBytesMax, Math.min(2 * count, READ_TOGETHER.most));
+  }
+  return endAt(null);
+}
+
+/** The search continues in the change at `position`, below the item with this index. */
+function parseCursor(text: string): { readonly position: number; readonly index: number } {
+  const [, position, index = "Infinity"] = /^(\d{1,15})(?:\.(\d{1,9}))?$/.exec(text) ?? [];
+  if (position === undefined) throw expected("query.cursor", "the cursor of an earlier response");
+  return { position: Number(position), index: Number(index) };
+}

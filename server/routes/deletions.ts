@@ -1,0 +1,36 @@
+/** `GET /v1/deletions`: the deleted keys of a prefix, with their last values. */
+import type { FastifyInstance } from "fastify";
+import { Type } from "typebox";
+import { checkPermission } from "../access/tokens.ts";
+import { findDeletions } from "../changes/deletions.ts";
+import type { Admission } from "../http/admission.ts";
+import type { AppDeps } from "../http/app-deps.ts";
+import { checkKey, entryToJson, expected, parseQuery } from "../http/json.ts";
+import { prefixOf } from "./pages.ts";
+import { DeletionsResponse } from "./schemas/keys.ts";
+
+export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
+  const text = Type.Optional(Type.String());
+  const schema = {
+    tags: ["kv"],
+    operationId: "listDeletions",
+    summary: "List the deleted keys with a prefix and their last values, the newest first",
+    description:
+      "Each request searches a part of this datacenter's change stream, so a page may be empty. Repeat the request at the same datacenter with the `cursor` of the response until that is null.",
+    querystring: Type.Object({ prefix: text, key: text, cursor: text }),
+    response: { 200: DeletionsResponse },
+  };
+  const options = { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify } as const;
+  app.get("/v1/deletions", options, async ({ originalUrl, permissions }) => {
+    const query = parseQuery(originalUrl, ["prefix", "key", "cursor"]);
+    if (query.key !== undefined && query.prefix !== undefined) throw expected("query.key", "given without query.prefix");
+    const start = query.key === undefined ? prefixOf(query.prefix) : checkKey(query.key, "query.key");
+    checkPermission(permissions, "read", start);
+    const isWanted = (key: string) => (query.key === undefined ? key.startsWith(start) : key === start);
+    const { deletions, ...page } = await admission.readPage(() => findDeletions(deps, isWanted, query.cursor || undefined));
+    return {
+      deletions: deletions.map(({ atMs, lease, ...state }) => ({ ...entryToJson({ ...state, lease: lease ?? undefined }), atMs })),
+      ...page,
+    };
+  });
+}
