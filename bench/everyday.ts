@@ -28,6 +28,10 @@ function casesOf(small: string, large: string, keys: number): readonly Case[] {
     { args: `mv ${large}copy/ moved/${small} --prefix`, prints: `${smallKeys} keys moved` },
     { args: `mv ${large} moved/${large} --prefix --dry-run`, prints: `${keys} keys would be moved` },
     { args: `mv ${large} moved/${large} --prefix`, prints: `${keys} keys moved` },
+    { args: `list moved/${large} --contains absent --count-only`, prints: "0" },
+    { args: `del moved/${large} --prefix`, prints: `${keys} keys deleted` },
+    { args: `list moved/${large} --deleted --count-only`, prints: `${keys}` },
+    { args: `undelete moved/${large} --prefix`, prints: `${keys} keys restored` },
   ];
 }
 

@@ -6,7 +6,8 @@ import { escapeControls } from "./output.ts";
 const everyMs = 250;
 
 type Stream = { write(text: string): unknown; readonly isTTY?: boolean; readonly columns?: number };
-export type WaitLine = { say(text: string): void; done(): void };
+/** `clear` erases the line, so that other output can take its place. */
+export type WaitLine = { say(text: string): void; clear(): void; done(): void };
 
 export function createWaitLine(stream: Stream, nowMs: () => number = () => performance.now()): WaitLine {
   const startedMs = nowMs();
@@ -16,7 +17,7 @@ export function createWaitLine(stream: Stream, nowMs: () => number = () => perfo
       if (text !== said) stream.write(`${text}\n`);
       said = text;
     };
-    return { say, done: () => {} };
+    return { say, clear: () => {}, done: () => {} };
   }
   const draw = () => {
     if (said === "") return;
@@ -30,6 +31,10 @@ export function createWaitLine(stream: Stream, nowMs: () => number = () => perfo
     say(text) {
       said = escapeControls(text);
       draw();
+    },
+    clear() {
+      if (said !== "") stream.write("\r\x1b[2K");
+      said = "";
     },
     done() {
       clearInterval(timer);

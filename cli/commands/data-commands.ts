@@ -12,6 +12,8 @@ function withKey(command: Command): Command {
 /** The help of `--base64` for commands that take a prefix and show keys. */
 const keysInBase64 = "show keys in base64, as every command takes them with --base64; the prefix is given in base64 too";
 
+const sinceHelp = "only keys deleted since then: a duration such as 15m, 2h or 7d, or a time such as 2026-03-01T14:05:00Z";
+
 function maxAgeOption(): Option {
   const help = "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
   return new Option("--max-age <seconds>", help).conflicts("read");
@@ -116,12 +118,39 @@ function registerManyKeyCommands(program: Command): void {
     .option("--delimiter <text>", "list one level, with the folders that end with this text")
     .option("--keys-only", "list only the keys, without values (--json keeps the values)")
     .option("--count-only", "print only the number of keys, at most --limit")
+    .addOption(
+      new Option("--contains <text>", "list only the keys whose value contains this text, or with --base64 these bytes").conflicts(
+        "delimiter",
+      ),
+    )
+    .addOption(
+      new Option("--deleted", "list the deleted keys and their last values, the newest first").conflicts([
+        "contains",
+        "delimiter",
+        "maxAge",
+      ]),
+    )
+    .option("--since <time>", `with --deleted: ${sinceHelp}`)
     .option("--base64", keysInBase64)
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy list\n  epoxy list user/ --limit 20 --json\n  epoxy list user/ --delimiter / --keys-only\n  epoxy list user/ --count-only --read linearizable",
+      "\nExamples:\n  epoxy list\n  epoxy list user/ --limit 20 --json\n  epoxy list user/ --delimiter / --keys-only\n  epoxy list user/ --count-only --read linearizable\n  epoxy list config/ --contains db.example.com\n  epoxy list user/ --deleted --since 2h",
     )
-    .action(async (...all) => (await import("./list.ts")).list(...all));
+    .action(async (...all) => {
+      const list = all.at(-1) as Command;
+      const { deleted, since } = list.opts();
+      if (since !== undefined && deleted !== true) list.error("error: --since needs --deleted");
+      await (deleted === true ? (await import("./undelete.ts")).listDeleted : (await import("./list.ts")).list)(...all);
+    });
+  withKey(program.command("undelete <key>"))
+    .description("restore the last value of a deleted key, or of all with a prefix; exit code 3 if a key is not restored")
+    .option("--prefix", "restore every deleted key that begins with <key>, page by page")
+    .option("--since <time>", sinceHelp)
+    .addHelpText(
+      "after",
+      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\n`epoxy list --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
+    )
+    .action(async (...all) => (await import("./undelete.ts")).undelete(...all));
 }
 
 function registerMoveCommands(program: Command): void {
@@ -156,9 +185,10 @@ function registerStreamCommands(program: Command): void {
     .option("--progress", "say about once a second how old the stream is")
     .option("--base64", keysInBase64)
     .option("--after <position>", "continue after this position (the id of an event, as --json shows it)")
+    .addOption(new Option("--initial", "also run the command once at the start: with the value of --key, or with a gap").conflicts("after"))
     .addHelpText(
       "after",
-      "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
+      "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))

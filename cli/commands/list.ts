@@ -1,22 +1,25 @@
 import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { KeyResponse, Served } from "../../epoxy-client/src/types.ts";
+import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit } from "../exit.ts";
+import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort, showStored, table, write } from "../output.ts";
+import { createWaitLine } from "../wait-line.ts";
 
 const pageEntries = 1_000;
 
 type Options = Pick<ListOptions, "read" | "delimiter"> & {
+  readonly contains?: string;
   readonly maxAge?: string;
   readonly limit?: string;
   readonly keysOnly?: boolean;
   readonly countOnly?: boolean;
   readonly base64?: boolean;
 };
-type Page = Served & { readonly entries: readonly KeyResponse[]; readonly folders?: readonly WireBytes[]; readonly cursor: string | null };
+type Page = ListResponse & { readonly folders?: readonly WireBytes[] };
 /** A key, or a folder, which has no version and no value. */
 type Found = Pick<KeyResponse, "key"> & Partial<KeyResponse>;
 
@@ -28,26 +31,51 @@ export const getPrefix = withClient<Options>((context, [text]) =>
 );
 
 async function listKeys({ client, options, json: isJson }: Context<Options>, text: string | undefined): Promise<ExitCode> {
-  const limit = options.limit === undefined ? Number.POSITIVE_INFINITY : integer("--limit", options.limit, { min: 1, max: 1_000_000_000 });
+  const limit = limitOf(options);
   const { read, delimiter } = options;
-  const query = { prefix: text === undefined ? undefined : keyOf(text, options), read, maxAgeMs: maxAgeOf(options), delimiter };
+  const [prefix, contains] = [text, options.contains].map((given) => (given === undefined ? undefined : keyOf(given, options)));
+  const query = { prefix, contains, read, maxAgeMs: maxAgeOf(options), delimiter };
+  const pagesWith = (keysOnly: boolean) => {
+    const pages = pagesOf(client, { ...query, keysOnly }, limit);
+    return contains === undefined || !io().stderr.isTTY ? pages : withProgress(pages);
+  };
   if (options.countOnly === true) {
-    const count = options.limit === undefined ? await client.count(query) : await countUpTo(client, query, limit);
+    const count = (options.limit ?? contains) === undefined ? await client.count(query) : await countOf(pagesWith(true));
     if (isJson) json({ count });
     else line(`${count}`);
     return exit.done;
   }
-  const pages = pagesOf(client, { ...query, keysOnly: options.keysOnly === true && !isJson }, limit);
+  const pages = pagesWith(options.keysOnly === true && !isJson);
   await (isJson ? printJson(pages) : printLines(pages, options));
   return exit.done;
 }
 
-/** Stops at the limit, so that a large prefix is not scanned to its end. */
-async function countUpTo(client: Client, query: ListOptions, limit: number): Promise<number> {
+/** @throws UsageError */
+export function limitOf({ limit }: Pick<Options, "limit">): number {
+  return limit === undefined ? Number.POSITIVE_INFINITY : integer("--limit", limit, { min: 1, max: 1_000_000_000 });
+}
+
+async function countOf(pages: AsyncIterable<Page>): Promise<number> {
   let count = 0;
-  for await (const { entries, folders = [] } of pagesOf(client, { ...query, keysOnly: true }, limit))
-    count += entries.length + folders.length;
+  for await (const { entries, folders = [] } of pages) count += entries.length + folders.length;
   return count;
+}
+
+/** A search may read many pages without a match. */
+async function* withProgress(pages: AsyncIterable<Page>): AsyncGenerator<Page> {
+  const progress = createWaitLine(io().stderr);
+  let searched = 0;
+  try {
+    for await (const page of pages) {
+      progress.clear();
+      yield page;
+      searched += page.searched ?? 0;
+      progress.say(`${searched} keys searched`);
+    }
+  } finally {
+    progress.clear();
+    progress.done();
+  }
 }
 
 export async function* pagesOf(client: Client, query: ListOptions, limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
@@ -58,7 +86,7 @@ export async function* pagesOf(client: Client, query: ListOptions, limit = Numbe
   do {
     const page: Page = await next().catch((error: unknown) => {
       // An older server always sends the values.
-      if (keysOnly !== true || !(error instanceof RequestError) || error.status !== 400) throw error;
+      if (keysOnly !== true || query.contains !== undefined || !(error instanceof RequestError) || error.status !== 400) throw error;
       keysOnly = false;
       return next();
     });

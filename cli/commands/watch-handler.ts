@@ -9,6 +9,15 @@ import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
 
+/** `initial`: the event of `--initial`. It reports a state and not a change, so it names no instance. */
+export type HandlerEvent = (WatchEvent & { readonly initial?: undefined }) | InitialEvent;
+type InitialEvent = {
+  readonly event: WatchEvent["event"];
+  readonly id: string;
+  readonly data: { readonly key: WireBytes; readonly value: WireBytes | null; readonly version: number } | null;
+  readonly initial: true;
+};
+
 type Handler = {
   readonly command: readonly string[];
   readonly asJson: boolean;
@@ -52,7 +61,7 @@ function isExecutable(path: string): boolean {
  * @throws HandlerFailed
  */
 export async function runHandler(
-  events: AsyncIterable<WatchEvent | ProgressEvent>,
+  events: AsyncIterable<HandlerEvent | ProgressEvent>,
   stop: AbortController,
   { command, asJson, handled }: Handler,
 ): Promise<void> {
@@ -66,7 +75,7 @@ export async function runHandler(
   try {
     for await (const event of events) {
       if (event.event === "progress") continue;
-      if (event.event === "gap") note("changes before this point may be missing: list the keys again");
+      if (event.event === "gap" && !event.initial) note("changes before this point may be missing: list the keys again");
       const input = asJson ? `${inJson(event)}\n` : fromWire(event.data?.value ?? "");
       const env = { ...inherited, ...variablesOf(event) };
       job = startJob(command, { env, input, stdio: ["pipe", "inherit", "inherit"], onLeftovers: null });
@@ -75,7 +84,8 @@ export async function runHandler(
       if (code !== exit.done) {
         const what = event.data === null ? "a gap" : `the ${event.event} of ${quote(event.data.key)}`;
         const retry = handled() === undefined ? "" : `, or with --after ${handled()} to retry it`;
-        const message = `${command[0]} exited with ${code} on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
+        const when = event.initial ? "at the start of the watch" : `on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
+        const message = `${command[0]} exited with ${code} ${when}`;
         // A command may exit with any code.
         if (!stop.signal.aborted) throw new HandlerFailed(message, code as ExitCode);
         note(`epoxy: ${message}`);
@@ -87,8 +97,8 @@ export async function runHandler(
 }
 
 /** Node omits a variable that is undefined. */
-function variablesOf({ event, id, data }: WatchEvent): NodeJS.ProcessEnv {
-  const common = { EPOXY_WATCH_EVENT: event, EPOXY_WATCH_POSITION: id };
+function variablesOf({ event, id, data, initial }: HandlerEvent): NodeJS.ProcessEnv {
+  const common = { EPOXY_WATCH_EVENT: event, EPOXY_WATCH_POSITION: id, EPOXY_WATCH_INITIAL: initial && "true" };
   if (data === null) return common;
   return {
     ...common,

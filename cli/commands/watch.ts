@@ -5,11 +5,13 @@ import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort, showStored } from "../output.ts";
 import { checkHandler, HandlerFailed, runHandler } from "./watch-handler.ts";
+import { withInitial } from "./watch-initial.ts";
 
 type Options = {
   readonly after?: string;
   readonly base64?: boolean;
   readonly command?: readonly string[];
+  readonly initial?: boolean;
   readonly isPrefixAfterDashes?: boolean;
   readonly key?: string;
   readonly previous?: boolean;
@@ -23,7 +25,8 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     if (options.progress) throw new UsageError("--progress cannot be used with a command, which runs only for changes and gaps");
     if (options.previous && !asJson) throw new UsageError("with a command, --previous needs --json, which passes the whole event");
     checkHandler(command);
-  } else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
+  } else if (options.initial) throw new UsageError("--initial needs a command, as in: epoxy watch --initial PREFIX -- COMMAND");
+  else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
     note(`a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`);
   const stop = new AbortController();
   const abort = () => stop.abort();
@@ -38,6 +41,7 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     ...(options.after === undefined ? {} : { after: options.after }),
     previous: options.previous,
     progress: options.progress === true,
+    gapFirst: options.initial,
   };
   let handled = options.after;
   const onPosition = (position: string) => {
@@ -45,8 +49,10 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
   };
   const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, onPosition, signal: stop.signal });
   try {
-    if (command !== undefined) await runHandler(events, stop, { command, asJson, handled: () => handled });
-    else {
+    if (command !== undefined) {
+      const handlerEvents = options.initial ? withInitial(events, client, { key: filter.key, signal: stop.signal }) : events;
+      await runHandler(handlerEvents, stop, { command, asJson, handled: () => handled });
+    } else {
       process.once("SIGINT", abort).once("SIGTERM", abort);
       await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
     }

@@ -25,6 +25,8 @@ export type ListOptions = CallOptions &
     readonly delimiter?: string | undefined;
     /** Leaves the values out. */
     readonly keysOnly?: boolean | undefined;
+    /** Lists only the keys whose value contains these bytes, at most 200. The server reads every value of the prefix to find them. */
+    readonly contains?: Bytes | WireBytes | undefined;
   };
 export type ListAllOptions = Omit<ListOptions, "limit" | "cursor" | "delimiter">;
 export type CountOptions = Omit<ListOptions, "limit" | "cursor" | "keysOnly">;
@@ -36,8 +38,8 @@ export type ListPage<Options extends ListOptions> = Omit<ListResponse, "entries"
   readonly entries: readonly EntryOf<Options>[];
 } & (Options extends { readonly delimiter: string } ? { readonly folders: readonly WireBytes[] } : unknown);
 
-const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, keysOnly: true };
-const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, delimiter: true };
+const allNames: Names<ListAllOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, keysOnly: true, contains: true };
+const countNames: Names<CountOptions> = { ...callNames, prefix: true, read: true, maxAgeMs: true, delimiter: true, contains: true };
 const listNames: Names<ListOptions> = { ...countNames, limit: true, cursor: true, keysOnly: true };
 const pageEntries = 1_000;
 
@@ -85,10 +87,10 @@ type CountResponse = Served & { readonly count: number; readonly cursor: string 
 type PageQuery = Pick<ListOptions, "read"> & { readonly maxAgeMs?: string; readonly countOnly: "true" | undefined };
 
 function pageCall<T extends object>(given: ListOptions, field: keyof T & string, { read, maxAgeMs, countOnly }: PageQuery): Call<T> {
-  const { prefix, limit, cursor, delimiter, keysOnly } = given;
+  const { prefix, limit, cursor, delimiter, keysOnly, contains } = given;
   const older = { prefix, limit: limit?.toString(), cursor: cursor ?? undefined };
   // Older servers refuse these, so a call that does without them works there.
-  const newer = { read, delimiter, keysOnly: keysOnly === true ? "true" : undefined, countOnly };
+  const newer = { contains, read, delimiter, keysOnly: keysOnly === true ? "true" : undefined, countOnly };
   const [first] = Object.entries(newer).flatMap(([name, value]) => (value === undefined ? [] : [name]));
   const path = `/v1/kv?${queryOf({ ...older, maxAgeMs, ...newer })}`;
   const needs = read === "linearizable" ? "shared" : "local";

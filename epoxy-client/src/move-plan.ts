@@ -1,7 +1,6 @@
 /** What `epoxy cp` and `epoxy mv` do with one key, and the transaction that does it. */
-import { consulValueOf, isConsulLock, isConsulRecord } from "../../input/consul-entries.ts";
 import { areSame, fromWire, toShortWire, type WireBytes } from "./bytes.ts";
-import { defaultOwner, limitIn, parseLockKey } from "./lock-keys.ts";
+import { isLock, isReserved } from "./is-lock.ts";
 import type { KeyResponse, TxnJson } from "./types.ts";
 
 export type Move = {
@@ -47,15 +46,6 @@ function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | 
   if (destination === null) return "create";
   if (destination.lease === source.lease && areSame(destination.value, source.value)) return "same";
   return move.ifExists === "overwrite" ? "overwrite" : "exists";
-}
-
-function isReserved(key: WireBytes): boolean {
-  return parseLockKey(key) !== null || isConsulRecord(key);
-}
-
-function isLock({ key, value, lease }: KeyResponse): boolean {
-  if (isReserved(key) || limitIn(value) !== null) return true;
-  return (lease !== undefined && value === defaultOwner) || isConsulLock(consulValueOf(value));
 }
 
 /**

@@ -60,7 +60,12 @@ export type WriteResponse = { readonly version: number; readonly instance: strin
 export type KeyResponse = { readonly key: WireBytes; readonly value: WireBytes; readonly version: number; readonly lease?: string };
 /** `read`: how a read with `maxAgeMs` was served. Other reads do not have it. */
 export type Served = { readonly read?: "local" | "linearizable" };
-export type ListResponse = Served & { readonly entries: readonly KeyResponse[]; readonly cursor: string | null };
+export type ListResponse = Served & {
+  readonly entries: readonly KeyResponse[];
+  readonly cursor: string | null;
+  /** With `contains`: the number of keys whose values were searched for this page. */
+  readonly searched?: number;
+};
 
 export type ReadMode = "linearizable" | "local" | "optimistic";
 export type MemberStatus = "joining" | "learning" | "active" | "leaving";

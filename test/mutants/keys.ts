@@ -88,7 +88,7 @@ export const keys: readonly Mutant[] = [
   ),
   mutant(
     "a move takes the marker of a semaphore",
-    "epoxy-client/src/move-plan.ts",
+    "epoxy-client/src/is-lock.ts",
     " || limitIn(value) !== null",
     "",
     "client/move.slow: held locks",
@@ -102,7 +102,7 @@ export const keys: readonly Mutant[] = [
   ),
   mutant(
     "a move takes a key that a Consul session holds",
-    "epoxy-client/src/move-plan.ts",
+    "epoxy-client/src/is-lock.ts",
     " || isConsulLock(consulValueOf(value))",
     "",
     "client/move.slow: the Consul gateway",

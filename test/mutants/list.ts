@@ -9,6 +9,7 @@ import { progress } from "./progress.ts";
 import { protocolRules } from "./protocol-rules.ts";
 import { shortCommits } from "./short-commits.ts";
 import { tombstones } from "./tombstones.ts";
+import { undelete } from "./undelete.ts";
 import { voterCommits } from "./voter-commits.ts";
 
 export const mutants: readonly Mutant[] = [
@@ -22,5 +23,6 @@ export const mutants: readonly Mutant[] = [
   ...leases,
   ...keys,
   ...tombstones,
+  ...undelete,
   ...consul,
 ];

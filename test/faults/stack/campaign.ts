@@ -15,6 +15,7 @@ import { moves } from "./workload/moves.ts";
 import { outcomes } from "./workload/outcomes.ts";
 import { bulk, prefixes } from "./workload/prefixes.ts";
 import { queuers } from "./workload/semaphores.ts";
+import { undeletes } from "./workload/undeletes.ts";
 import { watchers } from "./workload/watchers.ts";
 import { type Actor, eventually, insist } from "./workload/work.ts";
 
@@ -104,6 +105,7 @@ export async function runRound(
     backups: backups(keepBackup),
     boundedReads,
     moves,
+    undeletes,
     ...extraActors,
   };
   const stop = new AbortController();

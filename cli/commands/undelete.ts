@@ -1,0 +1,132 @@
+/** `epoxy undelete` and `epoxy list --deleted`. */
+import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore, type Selection } from "../../epoxy-client/src/undelete.ts";
+import { inJson } from "../../input/json-lines.ts";
+import { type Context, keyOf, withClient } from "../context.ts";
+import { CommandError, exit, UsageError } from "../exit.ts";
+import { io } from "../io.ts";
+import { drained, inBase64, json, line, note, quote, showShort, showStored, table, write } from "../output.ts";
+import { timeOf } from "../time-option.ts";
+import { createWaitLine } from "../wait-line.ts";
+import { limitOf } from "./list.ts";
+
+type Options = { readonly [Name in "prefix" | "base64" | "keysOnly" | "countOnly"]?: boolean } & {
+  readonly since?: string;
+  readonly limit?: string;
+  readonly read?: Selection["read"];
+};
+
+export const undelete = withClient<Options>(async (context, [text = ""]) => {
+  const { client, options, json: isJson } = context;
+  if (text === "") throw new UsageError("give the first characters of the keys to restore, at least one");
+  const selection = selectionOf(options, text, { isPrefix: options.prefix === true, read: "linearizable" });
+  const output = isJson ? createJsonList("skipped") : null;
+  let [restored, skipped] = [0, 0];
+  const end = await search(context, selection, async (keys) => {
+    const left = await restore(client, keys);
+    restored += keys.length - left.length;
+    skipped += left.length;
+    if (output !== null) return output.add(left.map(({ key, obstacle }) => ({ key, reason: obstacle })));
+    for (const { key, obstacle } of left) note(`not restored: ${nameOf(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
+    return undefined;
+  }).catch((error: unknown) => {
+    if (restored > 0) note(`At least ${restored} keys were restored. Run the command again to continue.`);
+    throw error;
+  });
+  if (output !== null) output.end({ restored, ...end });
+  else if (selection.isPrefix || restored > 0) line(`${restored} keys restored`);
+  if (restored + skipped === 0 && !selection.isPrefix) {
+    const why = options.since === undefined ? "it exists, was never written, or its tombstone was purged" : `it was not deleted since then`;
+    throw new CommandError(`${quote(selection.name)} is not restored: ${why}. For a folder, give --prefix`, exit.conditionNotMet);
+  }
+  if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
+  return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;
+});
+
+export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
+  const { options, json: isJson } = context;
+  const limit = limitOf(options);
+  const selection = selectionOf(options, text, { isPrefix: true, read: options.read ?? "local" });
+  const output = isJson && !options.countOnly ? createJsonList("deleted") : null;
+  let count = 0;
+  const end = await search(context, selection, async (all) => {
+    const keys = all.slice(0, limit - count);
+    count += keys.length;
+    if (output !== null) await output.add(keys);
+    else if (keys.length > 0 && !options.countOnly) await printKeys(keys, options);
+    return count === limit ? "stop" : undefined;
+  });
+  if (options.countOnly) count = Math.min(limit, count + end.unnamed);
+  if (options.countOnly && isJson) json({ count });
+  else if (options.countOnly) line(`${count}`);
+  else if (output !== null) output.end(end);
+  else noteReach(end);
+  return exit.done;
+});
+
+function selectionOf(options: Options, text: string, rest: Pick<Selection, "isPrefix" | "read">): Selection {
+  const sinceMs = options.since === undefined ? undefined : timeOf("--since", options.since, Date.now());
+  return { name: toWire(keyOf(text, options)), sinceMs, ...rest };
+}
+
+type End = Pick<DeletedPage, "reachMs" | "unnamed">;
+
+async function search(
+  { client }: Context<Options>,
+  selection: Selection,
+  take: (keys: readonly DeletedKey[]) => Promise<"stop" | undefined>,
+): Promise<End> {
+  const progress = io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  let end: End = { reachMs: null, unnamed: 0 };
+  let count = 0;
+  try {
+    for await (const { keys, searchedToMs, ...rest } of findDeleted(client, selection)) {
+      end = rest;
+      count += keys.length;
+      progress?.clear();
+      if ((await take(keys)) === "stop") break;
+      if (searchedToMs !== null) progress?.say(`${count} keys found in the changes since ${isoOf(searchedToMs)}`);
+    }
+  } finally {
+    progress?.clear();
+    progress?.done();
+  }
+  return end;
+}
+
+async function printKeys(keys: readonly DeletedKey[], options: Options): Promise<void> {
+  const rows = keys.map(({ key, atMs, value, obstacle }) => [
+    nameOf(key, options),
+    atMs === null ? "-" : isoOf(atMs),
+    obstacle ?? "restorable",
+    value === null ? "" : showStored(value),
+  ]);
+  line(options.keysOnly ? rows.map(([name]) => name).join("\n") : table(["key", "deleted", "state", "value"], rows));
+  await drained();
+}
+
+function noteReach({ reachMs, unnamed }: End): void {
+  if (unnamed > 0) note(`${unnamed} more deleted keys have no recorded value. Give a longer prefix to see their names.`);
+  note(`This datacenter's change stream ${reachMs === null ? "has no changes yet" : `reaches back to ${isoOf(reachMs)}`}.`);
+}
+
+/** One JSON document whose list is written page by page, because all pages may not fit into memory. */
+function createJsonList(field: string) {
+  let before = `{"${field}":[`;
+  return {
+    async add(items: readonly object[]): Promise<undefined> {
+      if (items.length > 0) write(before + items.map((item) => inJson(item)).join(","));
+      if (items.length > 0) before = ",";
+      await drained();
+    },
+    end: (rest: object): void => line(`${before === "," ? "" : before}],${inJson(rest).slice(1)}`),
+  };
+}
+
+function nameOf(key: DeletedKey["key"], { base64 }: Options): string {
+  return base64 ? inBase64(key) : showShort(key, false);
+}
+
+function isoOf(wallMs: number): string {
+  return new Date(wallMs).toISOString();
+}

@@ -1,0 +1,65 @@
+/** Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same keys. */
+
+import { RequestError } from "../../../../epoxy-client/src/client.ts";
+import { findDeleted, restore } from "../../../../epoxy-client/src/undelete.ts";
+import { type Actor, attempt, listing, type Work } from "./work.ts";
+
+const NAMES = ["plain", "rewritten", "redeleted", "leased"];
+
+export const undeletes: Actor = async (work) => {
+  const { stack } = work;
+  /** The values that each key may have at the end. undefined: absent. */
+  const allowed = new Map<string, readonly (string | undefined)[]>();
+  for (let round = 0; await work.rest(600); round++) {
+    const prefix = `${work.prefix}${round}/`;
+    for (const [name, values] of Object.entries(await deleteAndUndelete(work, prefix))) allowed.set(prefix + name, values);
+  }
+  return async (client) => {
+    const stored = await listing(stack, client, work.prefix);
+    for (const [key, values] of allowed)
+      if (!values.includes(stored.get(key)?.value))
+        stack.violation(`after an undelete, ${key} must be one of [${values.map(String)}], and is ${stored.get(key)?.value}`);
+  };
+};
+
+async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<string, readonly (string | undefined)[]>> {
+  const [client, rival] = [work.client(), work.client()];
+  const [plain, rewritten, redeleted, leased] = NAMES.map((name) => prefix + name);
+  const prepare = async () => {
+    await client.propose(["first", "last"].flatMap((value) => [plain, rewritten, redeleted].map((key) => ({ kind: "set", key, value }))));
+    await client.put(leased, "leased", { ttlMs: 30_000 });
+    await client.deletePrefix(prefix);
+  };
+  if ((await attempt(prepare())).status !== "ok") return {};
+  const interfere = async () => {
+    await work.rest(200);
+    await rival.propose([
+      { kind: "set", key: rewritten, value: "newer" },
+      { kind: "set", key: redeleted, value: "newer" },
+      { kind: "delete", key: redeleted },
+    ]);
+  };
+  const restored = new Set();
+  const undelete = async () => {
+    for await (const { keys } of findDeleted(work.client(), { name: prefix, isPrefix: true, read: "linearizable" })) {
+      await work.rest(100);
+      const left = await restore(client, keys);
+      for (const { key } of keys) if (!left.some((each) => each.key === key)) restored.add(key);
+      for (const { obstacle } of left) work.stack.count(`undelete: a key is not restored (${obstacle})`);
+    }
+  };
+  const [written, undeleted] = await Promise.all([attempt(interfere()), attempt(undelete()).catch(afterFailover)]);
+  work.stack.count(`undelete: ${undeleted.status}`);
+  if (restored.has(plain)) work.stack.count("undelete: a key is restored");
+  return {
+    plain: restored.has(plain) ? ["last"] : undeleted.status === "ok" ? [undefined] : ["last", undefined],
+    leased: [undefined],
+    ...(written.status === "ok" && { rewritten: ["newer"], redeleted: ["newer", undefined] }),
+  };
+}
+
+/** A search that fails over between two pages is refused. */
+function afterFailover(error: unknown): { status: "info" } {
+  if (error instanceof RequestError && error.details["where"] === "query.cursor") return { status: "info" };
+  throw error;
+}
