@@ -9,6 +9,8 @@ import "./one-cluster/console/faults.ts";
 import "./one-cluster/console/keys.ts";
 import "./one-cluster/console/move.ts";
 import "./one-cluster/console/changes.ts";
+import "./one-cluster/console/undelete.ts";
+import "./one-cluster/console/values.ts";
 import "./one-cluster/console/key.ts";
 import "./one-cluster/console/exact-text.ts";
 import "./one-cluster/console/lease-warnings.ts";

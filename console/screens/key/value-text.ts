@@ -15,17 +15,29 @@ export function lineBreakOf(text: string): string {
   return text.includes("\r\n") && !/(?<!\r)\n/.test(text) ? "\r\n" : "\n";
 }
 
+/** Why the text is not JSON; null if it is. */
+function jsonErrorOf(text: string): string | null {
+  try {
+    JSON.parse(text);
+    return null;
+  } catch (error) {
+    return (error as SyntaxError).message;
+  }
+}
+
+/** The syntax error of a value that replaces a JSON object or array; null if it is JSON too. Other JSON, such as `42`, is plain text. */
+export function brokenJsonError(before: WireBytes | null, after: WireBytes): string | null {
+  if (typeof before !== "string" || !/^\s*[{[]/.test(before) || jsonErrorOf(before) !== null) return null;
+  return typeof after === "string" ? jsonErrorOf(after) : "it is not UTF-8";
+}
+
 /**
  * Indents JSON by copying its tokens, because parsing and printing would round large numbers and drop duplicate names.
  *
  * @returns null if the text is not JSON, or is nested too deeply
  */
 export function formatJson(text: string): string | null {
-  try {
-    JSON.parse(text);
-  } catch {
-    return null;
-  }
+  if (jsonErrorOf(text) !== null) return null;
   const lineBreak = lineBreakOf(text);
   let [formatted, depth, last] = ["", 0, ""];
   for (const [token] of text.matchAll(JSON_TOKEN)) {

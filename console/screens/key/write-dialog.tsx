@@ -13,7 +13,7 @@ import { Diff } from "../../ui/editor.tsx";
 import { LeaseWarning } from "../../ui/lease-warning.tsx";
 import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { KeyState, LiveKey } from "./use-key.ts";
-import { modeFor, toEditable } from "./value-text.ts";
+import { brokenJsonError, modeFor, toEditable } from "./value-text.ts";
 import { ValueView } from "./value-view.tsx";
 
 type Props = {
@@ -52,11 +52,17 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
   // After a conflict the same button overwrites, so it must not keep the focus.
   const conflict = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => conflict.current?.focus(), [base]);
+  const jsonError = useMemo(() => (value === null ? null : brokenJsonError(baseValue, value)), [baseValue, value]);
   const isUnknown = error instanceof OutcomeUnknown;
   const afterConflict = base.value === null ? "Create the key again" : `${value === null ? "Delete" : "Overwrite"} version ${base.version}`;
   const button = (
-    <button type="submit" class={value === null || isConflict ? "danger" : "primary"} aria-busy={isBusy} onClick={ignoreRepeatedClick}>
-      {isBusy ? "Writing…" : isUnknown ? "Retry" : isConflict ? afterConflict : verb}
+    <button
+      type="submit"
+      class={value === null || isConflict || jsonError !== null ? "danger" : "primary"}
+      aria-busy={isBusy}
+      onClick={ignoreRepeatedClick}
+    >
+      {isBusy ? "Writing…" : isUnknown ? "Retry" : isConflict ? afterConflict : jsonError === null ? verb : `${verb} anyway`}
     </button>
   );
   const isGone = value === null && base.value === null;
@@ -79,6 +85,11 @@ export function WriteDialog({ live, value, verb, valueLabel = "Your value", onCl
       )}
       {value !== null && base.lease === undefined && (
         <LeaseWarning name={live.key} earlierLease={hadLease ? "ended" : verb === "Restore" ? "unknown" : "none"} />
+      )}
+      {jsonError !== null && (
+        <Notice tone="warning">
+          <strong>The new value is not valid JSON,</strong> and version {base.version} is. Programs that read this key may fail: {jsonError}
+        </Notice>
       )}
       {stored !== null && <Comparison base={base} stored={stored} valueLabel={valueLabel} />}
       {value === null && baseValue !== null && (

@@ -24,6 +24,7 @@ export function Folder({ place, trail }: ListingProps): JSX.Element {
             {isOnlyPage ? "" : " on this page"}
           </span>
           <a href={hrefOf("changes", { prefix: place.prefix })}>Follow changes</a>
+          <a href={hrefOf("keys", { prefix: place.prefix, show: "deleted" })}>Deleted keys</a>
         </p>
         <Pager place={place} trail={trail} next={page.cursor} />
       </div>

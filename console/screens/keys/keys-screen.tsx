@@ -1,9 +1,8 @@
 import "./keys.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { binaryOf } from "../../core/bytes.ts";
-import { hrefOf, navigate, type Route, textParameter } from "../../core/router.ts";
+import { type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { PageHeader } from "../../ui/layout.tsx";
@@ -12,19 +11,31 @@ import { Notice } from "../../ui/notice.tsx";
 import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
 import { CreateDialog } from "./create-dialog.tsx";
 import { DeleteDialog } from "./delete-dialog.tsx";
+import { Deleted } from "./deleted.tsx";
 import { ExportDialog } from "./export-dialog.tsx";
 import { Folder } from "./folder.tsx";
 import { ImportDialog } from "./import-dialog.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 import { Search } from "./search.tsx";
+import { SearchForm } from "./search-form.tsx";
+import { UndeleteDialog } from "./undelete-dialog.tsx";
 
 const MovePrefixDialog = ({ prefix, ...rest }: PrefixDialogProps): JSX.Element => <MoveDialog from={prefix} isPrefix {...rest} />;
-const DIALOGS = { move: MovePrefixDialog, create: CreateDialog, import: ImportDialog, export: ExportDialog, delete: DeleteDialog };
+const DIALOGS = {
+  move: MovePrefixDialog,
+  create: CreateDialog,
+  import: ImportDialog,
+  export: ExportDialog,
+  delete: DeleteDialog,
+  undelete: UndeleteDialog,
+};
 
 export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
   const { may, mayWriteSome } = useSession();
   const prefix = usePrefix(route);
-  const place = { prefix, search: textParameter(route, "search"), cursor: textParameter(route, "cursor") };
+  const text = (name: string): string => textParameter(route, name);
+  const place = { prefix, search: text("search"), contains: text("contains"), cursor: text("cursor") };
+  const showsDeleted = text("show") === "deleted";
   const [dialog, setDialog] = useState<keyof typeof DIALOGS | null>(null);
   const [result, setResult] = useState<ComponentChildren>(null);
   /** Each completed action reloads the listing, since a search is not live. */
@@ -64,42 +75,27 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
     setResult(message);
     setActionsDone(actionsDone + 1);
   };
-  const Listing = place.search === "" ? Folder : Search;
+  const Listing = showsDeleted ? Deleted : place.search + place.contains === "" ? Folder : Search;
   const Shown = dialog === null ? null : DIALOGS[dialog];
   return (
     <>
-      <PageHeader title="Keys" actions={actions} />
+      {showsDeleted ? (
+        <PageHeader
+          title="Deleted keys"
+          actions={may("write", prefix) && prefix !== "" && button("undelete", "Undelete prefix", "primary")}
+        />
+      ) : (
+        <PageHeader title="Keys" actions={actions} />
+      )}
       {result !== null && <Notice tone="good">{result}</Notice>}
       <div class="card">
         <div class="card-header">
           <Breadcrumbs prefix={prefix} isCurrent />
-          <SearchForm key={binaryOf(prefix)} prefix={prefix} search={place.search} />
+          <SearchForm key={binaryOf(prefix)} place={place} />
         </div>
         <Listing key={JSON.stringify([place, actionsDone])} place={place} trail={trail} />
       </div>
       {Shown !== null && <Shown key={binaryOf(prefix)} prefix={prefix} onClose={() => setDialog(null)} onDone={finish} />}
     </>
-  );
-}
-
-function SearchForm({ prefix, search }: { readonly prefix: WireBytes; readonly search: string }): JSX.Element {
-  const [text, setText] = useState(search);
-  useLayoutEffect(() => setText(search), [search]);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    navigate(hrefOf("keys", { prefix, search: text }));
-  };
-  return (
-    <form class="key-search" onSubmit={submit}>
-      <input
-        type="search"
-        aria-label="Part of a key"
-        placeholder="Part of a key"
-        autocapitalize="off"
-        value={text}
-        onInput={({ currentTarget }) => setText(currentTarget.value)}
-      />
-      <button type="submit">Search</button>
-    </form>
   );
 }

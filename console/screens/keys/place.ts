@@ -3,8 +3,8 @@ import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts"
 import type { KeysPage } from "../../../server/console/keys-page.ts";
 import { binaryOf } from "../../core/bytes.ts";
 
-/** `cursor` is empty on the first page. */
-export type Place = { readonly prefix: WireBytes; readonly search: string; readonly cursor: string };
+/** `search` is a part of a key, and `contains` a part of a value. `cursor` is empty on the first page. */
+export type Place = { readonly prefix: WireBytes; readonly search: string; readonly contains: string; readonly cursor: string };
 /** For the URL of each page that was reached from another one, the URL of that one. Cursors lead only forwards. */
 export type Trail = Map<string, string>;
 

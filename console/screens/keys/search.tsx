@@ -1,4 +1,4 @@
-/** The server examines a bounded number of names for each request. The search continues until it has a page of matches, or is stopped. */
+/** The server examines a bounded number of names or values for each request. The search continues until it has a page of matches, or is stopped. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeysPage } from "../../../server/console/keys-page.ts";
@@ -29,7 +29,7 @@ export function Search({ place, trail }: ListingProps): JSX.Element {
     <>
       <div class="card-header">
         <p role="status" aria-busy={isRunning}>
-          {state} {plural(found.rows.length, "key")} among {formatCount(found.scanned)} names.
+          {state} {plural(found.rows.length, "key")} among {formatCount(found.scanned)} {place.contains === "" ? "names" : "values"}.
         </p>
         <div class="actions">
           {!isComplete && (
@@ -42,7 +42,12 @@ export function Search({ place, trail }: ListingProps): JSX.Element {
       </div>
       <ErrorNotice error={error} />
       {found.rows.length > 0 && <KeyTable prefix={place.prefix} rows={found.rows} />}
-      {found.rows.length === 0 && isComplete && <Empty>No {place.cursor === "" ? "" : "further "}key here contains this text.</Empty>}
+      {found.rows.length === 0 && isComplete && (
+        <Empty>
+          No {place.cursor === "" ? "" : "further "}
+          {place.contains === "" ? "key" : "value"} here contains this text.
+        </Empty>
+      )}
       <Pager place={place} trail={trail} next={isComplete ? found.cursor : null} />
     </>
   );

@@ -1,0 +1,62 @@
+/** The console's deleted keys. */
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { Secret } from "../../../../server/access/secret.ts";
+import { noBrowser } from "../../../support/browser.ts";
+import { steadyClient } from "../../../support/clients.ts";
+import { clientAt } from "../../../support/console-client.ts";
+import { openConsole } from "../../../support/console-page.ts";
+import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
+import { cluster } from "../cluster.ts";
+
+describe("the console's deleted keys", { skip: noBrowser }, () => {
+  test("a folder lists its deleted keys, and restores one or all, but none with a lease or a newer write", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    await client.propose(Array.from({ length: 150 }, (_, i) => ({ kind: "set", key: `trash/bulk/${i}`, value: `${i}` })));
+    await client.put("trash/theme", "<b>dark</b>");
+    await client.put("trash/raced", "old");
+    await client.put("trash/session", "ada", { ttlMs: 600_000 });
+    await client.deletePrefix("trash/");
+    const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=trash/");
+    await shown.press("Deleted keys", "link");
+    for (const text of ["153 deleted keys", "change stream reaches back to", "<b>dark</b>", "had a lease"]) await shown.sees(text);
+    await shown.press("Undelete trash/theme");
+    await shown.sees("restored");
+    assert.equal((await client.get("trash/theme")).value, "<b>dark</b>");
+    await client.put("trash/raced", "new");
+    await shown.press("Undelete trash/raced");
+    await shown.sees("was written again meanwhile");
+    await shown.checkLooks("keys-deleted");
+    await shown.press("Show more");
+    await shown.sees("trash/bulk/0");
+
+    await shown.press("Undelete prefix");
+    const setSince = (value) =>
+      shown.page.$eval("dialog input", (input, value) => Object.assign(input, { value }).dispatchEvent(new Event("input")), value);
+    await setSince("2999-01-01T00:00");
+    await shown.checkLooks("keys-undelete");
+    await shown.confirm("Undelete", "Restored 0 keys.");
+    await shown.press("Undelete prefix");
+    await shown.confirm("Undelete", "Restored 150 keys. Not restored: 1 key.");
+    await shown.sees("Found 1 deleted key.");
+    assert.deepEqual([await client.count({ prefix: "trash/" }), (await client.get("trash/raced")).value], [152, "new"]);
+  });
+
+  test("a token that may only read sees the deleted keys of its prefix, and no button that restores them", async (t) => {
+    const tokens = [
+      { scope: "admin", token: new Secret(adminToken) },
+      { scope: "read", token: new Secret("reader"), prefix: "app/" },
+    ];
+    const { apiUrl } = (await servedCluster(t, { tokens })).places[0];
+    const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
+    t.after(() => client.close());
+    await client.put("app/a", "gone");
+    await client.delete("app/a");
+    const shown = await openConsole(t, apiUrl, "#/keys?prefix=app/&show=deleted", { token: "reader" });
+    await shown.sees("gone");
+    assert.deepEqual(
+      (await shown.buttons()).filter((name) => name.includes("Undelete")),
+      [],
+    );
+  });
+});
