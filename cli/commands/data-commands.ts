@@ -163,7 +163,7 @@ function registerMoveCommands(program: Command): void {
       .option("--prefix", `${verb} every key that begins with <source>: atomically up to 256 keys, and otherwise page by page`)
       .option("--overwrite", "replace destinations that exist")
       .addOption(new Option("--if-absent", "skip the keys whose destination exists").conflicts("overwrite"))
-      .option("--leased", `also ${verb} keys with a lease, which they keep, and overwrite such keys; be sure that none is a lock`)
+      .option("--leased", `also ${verb} and overwrite keys with a lease other than that of put --ttl; be sure that none is a lock`)
       .option("--dry-run", "print what would happen to each key, and change nothing")
       .option("--base64", "both are given in base64, and keys are shown in it")
       .addHelpText(

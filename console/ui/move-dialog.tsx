@@ -139,8 +139,8 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
         </select>
       </label>
       <label>
-        <input type="checkbox" onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })} /> Include keys with a lease. None of
-        them is a lock.
+        <input type="checkbox" onChange={(e) => onChange({ includesLeased: e.currentTarget.checked })} /> Include keys with a lease other
+        than a TTL. None of them is a lock.
       </label>
     </fieldset>
   );

@@ -15,3 +15,8 @@ export function isLock({ key, value, lease }: Stored): boolean {
   if (isReserved(key) || limitIn(value) !== null) return true;
   return (lease !== undefined && value === defaultOwner) || isConsulLock(consulValueOf(value));
 }
+
+/** Whether a holder may be renewing the lease. That of a `put` with a TTL has no holder, which its id shows (spec/LEASES.md step 2). */
+export function mayBeHeld(lease: string | undefined): boolean {
+  return lease !== undefined && !lease.startsWith("ffffff", 8);
+}

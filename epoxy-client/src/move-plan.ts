@@ -1,6 +1,6 @@
 /** What `epoxy cp` and `epoxy mv` do with one key, and the transaction that does it. */
 import { areSame, fromWire, toShortWire, type WireBytes } from "./bytes.ts";
-import { isLock, isReserved } from "./is-lock.ts";
+import { isLock, isReserved, mayBeHeld } from "./is-lock.ts";
 import type { KeyResponse, TxnJson } from "./types.ts";
 
 export type Move = {
@@ -11,7 +11,7 @@ export type Move = {
   readonly isCopy: boolean;
   /** What happens if a destination exists with another value or lease: nothing is changed at all, it is replaced, or its source stays. */
   readonly ifExists: "refuse" | "overwrite" | "skip";
-  /** Includes keys with a lease. A lock with a named owner is such a key (spec/LEASES.md step 19), so only the user can tell. */
+  /** Includes keys with a lease other than a TTL. A lock with a named owner is such a key (spec/LEASES.md step 19), so only the user can tell. */
   readonly includesLeased: boolean;
 };
 
@@ -42,7 +42,7 @@ export function planStep(move: Move, pair: Pair, destination: KeyResponse | null
 
 function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | null): Outcome {
   if (isLock(source) || isReserved(to) || (destination !== null && isLock(destination))) return "lock";
-  if (!move.includesLeased && (source.lease ?? destination?.lease) !== undefined) return "leased";
+  if (!move.includesLeased && (mayBeHeld(source.lease) || mayBeHeld(destination?.lease))) return "leased";
   if (destination === null) return "create";
   if (destination.lease === source.lease && areSame(destination.value, source.value)) return "same";
   return move.ifExists === "overwrite" ? "overwrite" : "exists";

@@ -40,17 +40,17 @@ test("cp and mv take one key, and say what is in the way", async (t) => {
 
 test("--dry-run has a line for each key and the exit code of the move, and changes nothing", async (t) => {
   const { client, run, names } = await served(t, "a/new\n", "a/old", "b/old");
-  await client.put("a/ttl", "v", { ttlMs: 3_600_000 });
+  await client.put("a/with-lease", "v", { lease: await client.lease({ ttlMs: 3_600_000 }) });
   const before = await names();
   const [code, stdout, stderr] = await run("mv a/ b/ --prefix --overwrite --dry-run");
   const lines = [
     "create\ta/new\\x0a\tb/new\\x0a",
     "overwrite\ta/old\tb/old",
-    "skip:leased\ta/ttl\tb/ttl",
+    "skip:leased\ta/with-lease\tb/with-lease",
     "2 keys would be moved, 1 overwritten",
   ];
   assert.deepEqual([code, stdout, await names()], [3, `${lines.join("\n")}\n`, before]);
-  assert.match(stderr, /^1 keys skipped: .* give --leased.\n {2}a\/ttl\n$/);
+  assert.match(stderr, /^1 keys skipped: .* give --leased.\n {2}a\/with-lease\n$/);
   assert.deepEqual(await run("mv a/ b/ --prefix --overwrite"), [3, "2 keys moved, 1 overwritten\n", stderr]);
   const [, report] = await run("mv a/ b/ --prefix --leased --json");
   assert.deepEqual(JSON.parse(report), { done: 1, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true });
@@ -98,4 +98,12 @@ test("import --prefix puts the prefix before the keys of every format, and check
   assert.match(`${await run("import - --prefix p/", lineOf(""))}`, /^2,,.*it has 0/);
   assert.match(`${await run("import - --prefix ", lineOf("a"))}`, /^2,,.*--prefix is empty/);
   assert.deepEqual(await names(), ["consul/a", "é/a", { base64: btoa("\xc3\xa9/\xff") }, { base64: btoa("\xffa") }]);
+});
+
+test("a key with a TTL is no lock, so it moves unasked and keeps its lease", async (t) => {
+  const { client, run } = await served(t, "a/1");
+  await client.put("a/trial", "v", { ttlMs: 604_800_000 });
+  const { lease } = await client.get("a/trial");
+  assert.deepEqual(await run("mv a/ b/ --prefix"), [0, "2 keys moved\n", ""]);
+  assert.equal((await client.get("b/trial")).lease, lease);
 });
