@@ -9,7 +9,7 @@ import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
 import type { MemoryCluster } from "../support/memory-cluster.ts";
 import { until } from "../support/wait.ts";
-import { type Database, FORGOTTEN, keysOf, look, ONCE, openDatacenters, type SimDatacenter, type Stored } from "./datacenters.ts";
+import { type Database, DELETED, FORGOTTEN, keysOf, look, ONCE, openDatacenters, type SimDatacenter, type Stored } from "./datacenters.ts";
 
 const here = new URL(".", import.meta.url);
 const changelog = readFileSync(new URL("../../CHANGELOG.md", here), "utf8");
@@ -53,6 +53,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     assert.deepEqual(asThen(now, stored.seen), stored.seen);
     assert.deepEqual(await two.client.add("once", 1, { idempotencyKey: ONCE }), stored.once);
 
+    if (cluster.replica(1).report().format >= 7) await hasDeletedValuesAndCounts(one);
     await writeForgotten(two, stored);
     if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
     await three.client.put("text", "new", { ifVersion: 1 });
@@ -82,6 +83,14 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     await writeForgotten(datacenters[0] as SimDatacenter, stored);
     assert.ok((await tokenBaseAt(datacenters[0] as SimDatacenter)) > (tokenBase ?? 0));
   });
+}
+
+async function hasDeletedValuesAndCounts({ url, client, store }: SimDatacenter): Promise<void> {
+  const { deletions } = await (await fetch(`${url}/v1/deletions`)).json();
+  const [unwatched, leased, watched] = [DELETED, "ended", "deleted since"].map((name) => deletions.find(({ key }) => key === name));
+  assert.deepEqual([unwatched.value, leased.value, leased.lease.length, watched.value], ["was here", "ended", 32, "1"]);
+  const { lease } = await client.get("for a week");
+  assert.equal((await store.read("counts", [lease.slice(-2)]))[0].counts[0].lease, lease);
 }
 
 async function tokenBaseAt({ client }: SimDatacenter): Promise<number> {
