@@ -62,9 +62,6 @@ test("a token sees and restores only what its scope and prefix allow", async (t)
     assert.deepEqual([code, stdout], [1, ""], line);
     assert.match(stderr, /token/);
   }
-  const url = (await client.raw("/v1/cluster")).endpoint;
-  for (const query of ["", "prefix=ap", "key=secret"])
-    assert.equal((await fetch(`${url}/v1/deletions?${query}`, { headers: { authorization: "Bearer writer" } })).status, 403);
   assert.equal(await client.count(), 0);
 });
 

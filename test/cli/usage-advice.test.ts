@@ -6,7 +6,7 @@ import { runCli, startStub } from "./api-stub.ts";
 const cases: readonly (readonly [string, RegExp])[] = [
   ["get k --max-age 5000", /--max-age must be a number of seconds from 0 to 3600, not "5000"/],
   ["get k --timeout 5s", /--timeout must be a number of seconds/],
-  ["put k v --ttl 10s", /--ttl must be a number of seconds from 2 to 3600, not "10s"/],
+  ["put k v --ttl 10s", /--ttl must be a number of seconds from 2 to 604800, not "10s"/],
   ["lock --wait 1m k true", /--wait must be a number of seconds/],
   ["lock -n 3 k true", /Use --limit HOLDERS/],
   ["lock -n=3 k true", /Use --limit HOLDERS/],
