@@ -37,8 +37,9 @@ type Leases = Record<"renewLease" | "revokeLease", (id: string, options: RevokeO
 const finalRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused", "badRequest", "tooLarge", "forbidden"]);
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
-/** The longest that the release of the previous lease may delay the response. */
-const releaseMsMax = 3_000;
+const releaseMs = 3_000;
+/** The longest call for a TTL of more than an hour. Later its lease may be released as unused (spec/LEASES.md step 30). */
+const longLease = { ttlMsAbove: 3_600_000, timeoutMsMax: 300_000 };
 
 /** @throws TypeError */
 export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undefined {
@@ -47,6 +48,11 @@ export function ttlOf({ ttlMs, lease }: TtlOption & LeaseOption): number | undef
     throw new TypeError(`ttlMs must be a whole number of milliseconds, not ${typeof ttlMs === "number" ? ttlMs : kindOf(ttlMs)}`);
   if (lease !== undefined && lease !== null) throw new TypeError("ttlMs grants a lease itself: leave out either lease or ttlMs");
   return ttlMs;
+}
+
+/** Whether a holder may be renewing the lease. That of a `put` with a TTL has no holder, which its id shows (spec/LEASES.md step 2). */
+export function mayBeHeld(lease: string | undefined): boolean {
+  return lease !== undefined && !lease.startsWith("ffffff", 8);
 }
 
 export function createPutWithTtl(transport: Transport, leases: Leases): PutWithTtl {
@@ -70,7 +76,11 @@ export function createPutWithTtl(transport: Transport, leases: Leases): PutWithT
 }
 
 async function writeGenerations(transport: Transport, leases: Leases, what: TtlWrite, options: WriteOptions): Promise<WriteResponse> {
-  const { timeoutMs = transport.timeoutMs, signal, idempotencyKey } = options;
+  const { signal, idempotencyKey } = options;
+  const timeoutMs = Math.min(
+    options.timeoutMs ?? transport.timeoutMs,
+    what.ttlMs > longLease.ttlMsAbove ? longLease.timeoutMsMax : Infinity,
+  );
   const passedMs = transport.runtime.stopwatch();
   const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
   const derived = idempotencyKey === undefined ? undefined : derivedKeys(idempotencyKey, what);
@@ -89,7 +99,9 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
         await leases.renewLease(lease, left()).catch(notWritten);
       const writeKey = generation === 0 ? idempotencyKey : derived?.(`put-${generation}`);
       const written = await what.write({ ...left(), lease, idempotencyKey: writeKey });
-      if (previous !== undefined && previous !== lease) await release(leases, previous, left());
+      // The write has succeeded, so the caller neither waits for this nor learns of its failure.
+      if (previous !== undefined && previous !== lease && !mayBeHeld(previous))
+        leases.revokeLease(previous, { timeoutMs: releaseMs, ifUnused: true }).catch(() => false);
       return written;
     } catch (error) {
       if (!(error instanceof NothingHappened)) throw error;
@@ -106,11 +118,6 @@ function grantCall(ttlMs: number, options: WriteOptions): Call<{ id: string }> {
     return { ...keyedCall(request, options), canMultiplex: false };
   };
   return { ...withBody({ ttlMs, forKey: true }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
-}
-
-/** The write has succeeded, so a failure is ignored, such as that of an older server. */
-async function release(leases: Leases, lease: string, left: CallOptions & { readonly timeoutMs: number }): Promise<void> {
-  await leases.revokeLease(lease, { ...left, timeoutMs: Math.min(left.timeoutMs, releaseMsMax), ifUnused: true }).catch(() => false);
 }
 
 /** A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does not wait for the response. */

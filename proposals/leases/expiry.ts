@@ -8,6 +8,7 @@ import type { LeaseCounts } from "./counts.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import type { LeaseScan } from "./scan.ts";
+import { PROBE_RENEWALS, withoutKeys } from "./unused.ts";
 
 export type Expiry = {
   /** Handles everything that is due, so no backlog builds up at any rate that the cluster can commit. */
@@ -28,9 +29,6 @@ type Dependencies = Pick<Ports, "store" | "limits"> & {
 type DeleteLeased = Extract<Command, { kind: "deleteLeased" }>;
 type EndLease = Extract<Command, { kind: "endLease" }>;
 
-/** No lease has this many renewals, so an `endLease` that expects them only reports whether the lease exists. */
-export const PROBE_RENEWALS: number = Number.MAX_SAFE_INTEGER;
-
 export function createExpiry(parts: Dependencies): Expiry {
   const { limits, cluster, scan } = parts;
   return {
@@ -42,6 +40,7 @@ export function createExpiry(parts: Dependencies): Expiry {
       for (const batch of batches(overdue(parts), limits.leasesEndedAtOnce)) if (cluster.mayExpire()) await expire(parts, batch);
       for (const batch of batches(dueForDeletion(parts), limits.leasesEndedAtOnce)) await deleteKeys(parts, batch);
       await parts.counts.checkpoint();
+      await releaseUnused(parts);
     },
     async deleteAllKeys(lease) {
       for (let keys = await deletesOf(parts, [lease]); keys.length > 0; keys = await deletesOf(parts, [lease]))
@@ -63,6 +62,27 @@ function overdue({ limits, cluster, expiryClock, watch }: Dependencies): readonl
     if (overdueMs >= 0 && overdueMs >= cluster.turnMs(lease)) commands.push({ kind: "endLease", lease, renewals });
   }
   return commands;
+}
+
+/** Step 30. As in an expiry, a renewal after the timed ones makes the command fail. */
+async function releaseUnused(parts: Dependencies): Promise<void> {
+  const { limits, cluster, expiryClock, watch, scan } = parts;
+  const nowMs = expiryClock.elapsedMs();
+  const due = scan.takeKeyless(limits.leaseCommandsTogether).flatMap((lease): EndLease[] => {
+    const timer = watch.live.get(lease);
+    const isDue = timer !== undefined && nowMs - timer.sinceMs >= limits.unusedLeaseMs;
+    return isDue ? [{ kind: "endLease", lease, renewals: timer.renewals }] : [];
+  });
+  if (due.length === 0 || !cluster.mayExpire()) return;
+  const unused = await withoutKeys(
+    parts,
+    due.map(({ lease }) => lease),
+    fixedLimits.timeoutDefaultMs,
+  );
+  await proposeEnds(
+    parts,
+    due.filter(({ lease }) => unused.includes(lease)),
+  );
 }
 
 /** Rereads the records first, because another process may have executed a renewal or an `endLease`. */

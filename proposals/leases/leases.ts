@@ -8,17 +8,15 @@ import type { Lease, Propose, Replica } from "../api.ts";
 import type { Ports } from "../ports.ts";
 import { within } from "../timers.ts";
 import { CLUSTER_DIGITS, type ClusterStatus } from "./cluster-status.ts";
-import { type Expiry, PROBE_RENEWALS } from "./expiry.ts";
+import type { Expiry } from "./expiry.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import { assertStoresLeases } from "./permissions.ts";
 import type { Renewals } from "./renewals.ts";
 import type { LeaseScan } from "./scan.ts";
+import { FOR_KEY_MARK, isForKey, withoutKeys } from "./unused.ts";
 
 export type LeaseApi = Pick<Replica, "grantLease" | "renewLease" | "endLease" | "releaseLease" | "lease" | "leases" | "leaseKeys">;
-
-/** Follows the cluster's digits in the id of a lease that was granted for one key (step 29). */
-const FOR_KEY_MARK = "ffffff";
 
 type Dependencies = Pick<Ports, "store" | "clock" | "random" | "limits"> & {
   readonly permissions: Ports["permissions"];
@@ -107,12 +105,9 @@ async function endLease(
 
 /** Step 29. */
 async function releaseLease(parts: Dependencies, { lease, timeoutMs }: Parameters<Replica["releaseLease"]>[0]): Promise<boolean> {
-  const { clock, propose } = parts;
-  if (!lease.startsWith(FOR_KEY_MARK, CLUSTER_DIGITS)) return false;
+  const { clock } = parts;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
-  // After the probe this replica has every key that was attached before, at any datacenter.
-  await propose({ commands: [{ kind: "endLease", lease, renewals: PROBE_RENEWALS }], idempotencyKey: null, timeoutMs });
-  if ((await leaseKeys(parts, lease, null, 1)).keys.length > 0) return false;
+  if (!isForKey(lease) || (await withoutKeys(parts, [lease], timeoutMs)).length === 0) return false;
   return endLease(parts, { lease, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) });
 }
 

@@ -4,6 +4,7 @@ import type { Page, Ports } from "../ports.ts";
 import type { ClusterStatus, Role } from "./cluster-status.ts";
 import type { KeyCounts } from "./key-counts.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
+import { isForKey } from "./unused.ts";
 
 /** Reconciles the leases that this process knows with its store, which other processes also write. spec/LEASES.md step 10. */
 export type LeaseScan = {
@@ -14,6 +15,8 @@ export type LeaseScan = {
    * and those that existed before this process started.
    */
   scanNext(): Promise<void>;
+  /** Step 30: some of the long leases for one key of which the last scan found no key. Each is returned once for a scan. */
+  takeKeyless(count: number): LeaseId[];
   /** Reads the records of the leases that this process does not know yet. */
   loadUnknown(leases: ReadonlySet<LeaseId>): Promise<void>;
   /**
@@ -38,8 +41,9 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
   let cursor: Cursor | null = null;
   let isFirst = true;
   let nextScanMs = -Infinity;
-  /** The leases that were known when the current scan started, and that it has not found yet. */
+  /** The leases that the current phase looks for, and has not found yet. */
   let unseen = new Set<LeaseId>();
+  let keyless: LeaseId[] = [];
   let lastRole: Role | null = null;
   return {
     resetOnRoleChange() {
@@ -69,15 +73,18 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
         if (ids.length === page.limit && last !== undefined) cursor = { phase, after: last };
         else if (phase === "leases") {
           for (const id of unseen) if (watch.live.has(id)) watch.markMissing(id);
-          unseen.clear();
+          unseen = new Set([...watch.longByShard.values()].flatMap((shard) => [...shard].filter(isForKey)));
           keyCounts.retain(watch.live);
           cursor = { phase: "keys", after: null };
         } else {
+          keyless = [...unseen];
+          unseen.clear();
           [cursor, isFirst, nextScanMs] = [null, false, nowMs + limits.leaseRescanMs];
           return;
         }
       }
     },
+    takeKeyless: (count) => keyless.splice(-count),
     loadUnknown: (leases) => loadUnknown(parts, leases),
     isAtLeaseLimit: (isLong) => isAtLeaseLimit(parts, isLong),
   };

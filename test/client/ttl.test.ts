@@ -39,7 +39,11 @@ test("the key outlives its TTL and then expires, unless a later put replaces the
   await client.put("longer", "w", { ttlMs: 60_000, ifVersion: 1 });
   paths.length = 0;
   await sleep(ttlMs - 500);
-  assert.deepEqual(paths, [], "nothing is renewed");
+  assert.deepEqual(
+    paths.filter((path) => !path.endsWith("/release")),
+    [],
+    "nothing is renewed",
+  );
   assert.equal((await client.get("a/b"))?.value, "v");
   await sleep(5_500);
   const { entries } = await client.list({ read: "linearizable" });
@@ -132,17 +136,29 @@ test("a put that replaces a TTL releases the previous lease, unless that has a h
   const weekMs = 7 * 24 * 3_600_000;
   for (const next of [weekMs, weekMs, ttlMs, weekMs]) await client.put("k", "v", { ttlMs: next });
   await client.put("k", "v", { ttlMs: weekMs, idempotencyKey: "once" });
+  await sleep(1_000);
   assert.equal(await leases(), 1);
   await assert.rejects(client.put("k", "w", { ttlMs, ifAbsent: true }), { code: "preconditionFailed" });
 
   await connect(2).put("other", "v", { lease: (await client.get("k"))?.lease });
   await client.put("k", "v", { ttlMs: weekMs });
+  await sleep(1_000);
   assert.deepEqual([(await client.get("other"))?.value, await leases()], ["v", 2]);
 
   const held = await client.lease({ ttlMs: weekMs });
   await client.put("held", "v", { lease: held });
   await client.put("held", "v", { ttlMs });
   assert.equal(await client.renewLease(held.id), true);
+});
+
+test("a client that is closed right after a put still releases the previous lease", async (t) => {
+  const { connect, leases } = await start(t);
+  for (let i = 0; i < 3; i++) {
+    const client = connect(1);
+    await client.put("k", "v", { ttlMs: 60_000 });
+    await client.close();
+  }
+  assert.equal(await leases(), 1);
 });
 
 test("a put with a TTL works with a server that knows neither forKey nor the release", async (t) => {

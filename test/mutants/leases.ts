@@ -137,9 +137,16 @@ export const leases: readonly Mutant[] = [
   ),
   mutant(
     "long leases: a release does not wait for attachments",
-    "proposals/leases/leases.ts",
-    'await propose({ commands: [{ kind: "endLease", lease, renewals: PROBE_RENEWALS }], idempotencyKey: null, timeoutMs });',
+    "proposals/leases/unused.ts",
+    "await propose({ commands, idempotencyKey: null, timeoutMs });",
     "",
     "proposals/long-leases: step 29",
+  ),
+  mutant(
+    "long leases: a lease is released before its key can be written",
+    "proposals/leases/expiry.ts",
+    "nowMs - timer.sinceMs >= limits.unusedLeaseMs",
+    "nowMs >= 0",
+    "proposals/long-leases: step 30",
   ),
 ];

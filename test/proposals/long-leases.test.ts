@@ -183,6 +183,25 @@ test("step 29: a release spares a lease whose key was attached at another datace
   assert.equal(await cluster.read(3, "k"), "v");
 });
 
+test("step 30: voters release a long lease for one key that has no key, but no other lease, and none that is new", async (t) => {
+  const cluster = await start(t, { datacenters: 3, limits: { unusedLeaseMs: 15_000, leaseRescanMs: 2_000 } });
+  const replica = cluster.replica(1);
+  const leases = { held: await grant(replica) };
+  for (const name of ["attached", "late", "deleted", "renewed"]) leases[name] = await grant(replica, TTL_MS, true);
+  const attach = (key) => cluster.propose(1, { kind: "attach", key, lease: leases[key], expect: null, value: bytes("v") });
+  const live = async () =>
+    (await Promise.all(Object.entries(leases).map(async ([name, id]) => ((await replica.lease(id)) ? name : [])))).flat();
+  for (const key of ["attached", "deleted"]) await attach(key);
+  await cluster.propose(2, { kind: "delete", key: "deleted" });
+  await sleep(12_000);
+  await attach("late");
+  await replica.renewLease({ lease: leases.renewed, timeoutMs });
+  await sleep(10_000);
+  assert.deepEqual(await live(), ["held", "attached", "late", "renewed"]);
+  await sleep(12_000);
+  assert.deepEqual([await live(), await cluster.read(3, "late")], [["held", "attached", "late"], "v"]);
+});
+
 test("each of the 256 records has one checkpoint per interval, however many leases there are, and short leases cost none", async (t) => {
   const cluster = await start(t, { limits: { leaseCheckpointMs: 20_000 } });
   await cluster.process(1).stop();
