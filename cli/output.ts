@@ -92,6 +92,11 @@ export function inBase64(value: WireBytes): string {
   return Buffer.from(fromWire(value)).toString("base64");
 }
 
+/** A key in full on one line, in base64 if the command has `--base64`. */
+export function showKey(key: WireBytes, { base64 }: { readonly base64?: boolean }): string {
+  return base64 === true ? inBase64(key) : showShort(key, false);
+}
+
 /** The message that a key is absent, with a hint if the user may have meant another key. */
 export function absence(key: string | Uint8Array): string {
   const [, bytes] = (typeof key === "string" && /^base64:(.*)$/s.exec(key)) || [];

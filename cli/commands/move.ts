@@ -6,7 +6,7 @@ import { InputError } from "../../input/input-error.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { absence, drained, inBase64, json, line, note, showShort } from "../output.ts";
+import { absence, drained, json, line, note, showKey } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 type Options = { readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean };
@@ -84,7 +84,7 @@ async function printSteps({ options, json: isJson }: Context<Options>, steps: re
   for (const { source, to, outcome } of steps) {
     const action = isSkipped(outcome) ? `skip:${outcome}` : outcome;
     if (isJson) json({ action, from: source.key, to });
-    else line([action, nameOf(source.key, options), nameOf(to, options)].join("\t"));
+    else line([action, showKey(source.key, options), showKey(to, options)].join("\t"));
   }
   await drained();
 }
@@ -94,13 +94,9 @@ function noteSkipped({ skipped }: MoveReport, { ifExists }: Move, options: Optio
     const { count = 0, keys = [] } = skipped[reason] ?? {};
     const advice = reason === "exists" && ifExists === "skip" ? "" : (ADVICE[reason] ?? "");
     note(`${count} keys skipped: ${skipReasons[reason]}.${advice}`);
-    for (const key of keys) note(`  ${nameOf(key, options)}`);
+    for (const key of keys) note(`  ${showKey(key, options)}`);
     if (count > keys.length) note(`  and ${count - keys.length} more`);
   }
-}
-
-function nameOf(key: Step["to"], { base64 }: Options): string {
-  return base64 ? inBase64(key) : showShort(key, false);
 }
 
 function totalOf(report: MoveReport): number {

@@ -5,7 +5,7 @@ import { inJson } from "../../input/json-lines.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { drained, inBase64, json, line, note, quote, showShort, showStored, table, write } from "../output.ts";
+import { drained, json, line, note, quote, showKey, showStored, table, write } from "../output.ts";
 import { timeOf } from "../time-option.ts";
 import { createWaitLine } from "../wait-line.ts";
 import { limitOf } from "./list.ts";
@@ -27,7 +27,7 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
     restored += keys.length - left.length;
     skipped += left.length;
     if (output !== null) return output.add(left.map(({ key, obstacle }) => ({ key, reason: obstacle })));
-    for (const { key, obstacle } of left) note(`not restored: ${nameOf(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
+    for (const { key, obstacle } of left) note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
     return undefined;
   }).catch((error: unknown) => {
     if (restored > 0) note(`At least ${restored} keys were restored. Run the command again to continue.`);
@@ -96,7 +96,7 @@ async function search(
 
 async function printKeys(keys: readonly DeletedKey[], options: Options): Promise<void> {
   const rows = keys.map(({ key, atMs, value, obstacle }) => [
-    nameOf(key, options),
+    showKey(key, options),
     atMs === null ? "-" : isoOf(atMs),
     obstacle ?? "restorable",
     value === null ? "" : showStored(value),
@@ -121,10 +121,6 @@ function createJsonList(field: string) {
     },
     end: (rest: object): void => line(`${before === "," ? "" : before}],${inJson(rest).slice(1)}`),
   };
-}
-
-function nameOf(key: DeletedKey["key"], { base64 }: Options): string {
-  return base64 ? inBase64(key) : showShort(key, false);
 }
 
 function isoOf(wallMs: number): string {

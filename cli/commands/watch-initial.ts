@@ -1,5 +1,13 @@
 /** `epoxy watch --initial`: an event for the state at the start, in a form that every handler knows already. */
-import { type Bytes, type Client, type ProgressEvent, toWire, type WatchEvent } from "../../epoxy-client/src/client.ts";
+import {
+  type Bytes,
+  type Client,
+  type KeyResponse,
+  NothingHappened,
+  type ProgressEvent,
+  toWire,
+  type WatchEvent,
+} from "../../epoxy-client/src/client.ts";
 import type { HandlerEvent } from "./watch-handler.ts";
 
 /**
@@ -22,12 +30,17 @@ export async function* withInitial(
       if (event.event === "gap" || event.event === "progress" || event.data.version > readVersion) yield event;
     } else if (key === undefined) yield { event: "gap", id: event.id, data: null, initial: true };
     else {
-      const [result] = (await client.propose([{ kind: "get", key: toWire(key) }])).results;
+      const { value, version } = await client.get(key, { mustExist: true }).then((found) => found as KeyResponse, asAbsent);
       if (signal.aborted) return;
-      const { value = null, version = 0 } = result?.ok ? result : {};
       readVersion = version;
       yield { event: value === null ? "delete" : "put", id: event.id, data: { key: toWire(key), value, version }, initial: true };
     }
     isFirst = false;
   }
+}
+
+/** Only the error has the version of an absent key. @throws any other error */
+function asAbsent(error: unknown): { readonly value: null; readonly version: number } {
+  if (error instanceof NothingHappened && error.code === "notFound") return { value: null, version: Number(error.details["version"]) };
+  throw error;
 }

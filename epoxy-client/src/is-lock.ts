@@ -2,6 +2,7 @@
 import { consulValueOf, isConsulLock, isConsulRecord } from "../../input/consul-entries.ts";
 import type { WireBytes } from "./bytes.ts";
 import { defaultOwner, limitIn, parseLockKey } from "./lock-keys.ts";
+import { mayBeHeld } from "./ttl.ts";
 
 type Stored = { readonly key: WireBytes; readonly value: WireBytes | null; readonly lease?: string | undefined };
 
@@ -13,10 +14,5 @@ export function isReserved(key: WireBytes): boolean {
 /** A lock with a named owner is not recognized: it looks like any other key with a lease (spec/LEASES.md step 19). */
 export function isLock({ key, value, lease }: Stored): boolean {
   if (isReserved(key) || limitIn(value) !== null) return true;
-  return (lease !== undefined && value === defaultOwner) || isConsulLock(consulValueOf(value));
-}
-
-/** Whether a holder may be renewing the lease. That of a `put` with a TTL has no holder, which its id shows (spec/LEASES.md step 2). */
-export function mayBeHeld(lease: string | undefined): boolean {
-  return lease !== undefined && !lease.startsWith("ffffff", 8);
+  return (mayBeHeld(lease) && value === defaultOwner) || isConsulLock(consulValueOf(value));
 }

@@ -1,6 +1,7 @@
 /** What `epoxy cp` and `epoxy mv` do with one key, and the transaction that does it. */
 import { areSame, fromWire, toShortWire, type WireBytes } from "./bytes.ts";
-import { isLock, isReserved, mayBeHeld } from "./is-lock.ts";
+import { isLock, isReserved } from "./is-lock.ts";
+import { mayBeHeld } from "./ttl.ts";
 import type { KeyResponse, TxnJson } from "./types.ts";
 
 export type Move = {
@@ -22,6 +23,7 @@ export const skipReasons = {
   exists: "the destination exists with another value or lease",
   leaseEnded: "the lease has ended, or is from before a restore",
   leaseFull: "the lease cannot take more keys",
+  leaseForbidden: "the lease has keys that the token may not write",
   contended: "the source or the destination kept changing",
 } as const;
 export type SkipReason = keyof typeof skipReasons;
@@ -54,7 +56,8 @@ function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | 
  */
 export function txnOf({ isCopy }: Move, steps: readonly Step[]): TxnJson {
   // The copy of one key needs no check of its source, which may change too often to pass one. For several keys, the checks make a snapshot.
-  const checksSources = !isCopy || steps.length > 1;
+  // A lease may be released as soon as its key has another one (spec/LEASES.md step 29).
+  const checksSources = !isCopy || steps.length > 1 || steps[0]?.source.lease !== undefined;
   return {
     kind: "txn",
     checks: steps.flatMap(({ source, to, version }) => [

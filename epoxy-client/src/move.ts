@@ -120,9 +120,9 @@ async function writePage(
     if (pending.length === 0) return settled;
     const groups = isAtomic ? [pending] : pending.map((step) => [step]);
     const txns = groups.map((steps) => txnOf(move, steps));
-    const response = await client.propose(txns, { signal }).catch((error: unknown) => fullLeaseOf(error, pending));
-    if (typeof response === "string") {
-      pending = pending.map((step) => (step.source.lease === response ? { ...step, outcome: "leaseFull" } : step));
+    const response = await client.propose(txns, { signal }).catch((error: unknown) => withoutRefusedLease(error, pending));
+    if (Array.isArray(response)) {
+      pending = response;
       continue;
     }
     const failed = groups.flatMap((steps, at) => {
@@ -139,12 +139,12 @@ async function writePage(
   }
 }
 
-/** The lease that a request was refused for, by spec/LEASES.md step 3a. Only the message names it. @throws any other error */
-function fullLeaseOf(error: unknown, steps: readonly Step[]): string {
-  const message = error instanceof NothingHappened && error.status === 413 ? error.message : "";
-  const lease = steps.map(({ source }) => source.lease).find((each) => each !== undefined && message.includes(each));
-  if (lease === undefined) throw error;
-  return lease;
+/** Skips the keys of the lease that a request was refused for. @throws any other error */
+function withoutRefusedLease(error: unknown, steps: readonly Step[]): Step[] {
+  if (!(error instanceof NothingHappened)) throw error;
+  const isRefused = ({ source }: Step) => source.lease !== undefined && source.lease === error.details["lease"];
+  if (!steps.some(isRefused)) throw error;
+  return steps.map((step) => (isRefused(step) ? { ...step, outcome: error.status === 403 ? "leaseForbidden" : "leaseFull" } : step));
 }
 
 function conflict(cause: string): MoveConflict {

@@ -7,6 +7,7 @@ import type { Client } from "./client.ts";
 import { NothingHappened } from "./errors.ts";
 import { isLock } from "./is-lock.ts";
 import { jsonOf } from "./outcome.ts";
+import type { CommandJson } from "./types.ts";
 
 export type Selection = {
   readonly name: WireBytes;
@@ -46,6 +47,7 @@ export type DeletedPage = {
 
 type Time = number | null;
 type Reader = Pick<Client, "raw">;
+type Ask = <T>(path: string, query: Record<string, WireBytes>) => Promise<T>;
 type Tombstone = { readonly key: WireBytes; readonly version: number };
 type TombstonesResponse = { readonly entries: readonly (Tombstone & { readonly deleted?: true })[]; readonly cursor: string | null };
 type DeletionsResponse = {
@@ -58,15 +60,17 @@ type DeletionsResponse = {
 /** The memory for the names of tombstones, and what one takes besides its characters. It has room for about 100,000 short keys. */
 const namesBytes = { max: 16 * 1024 * 1024, each: 128 };
 const pageKeys = 1_000;
+const requestCharactersMax = 3 * 1024 * 1024;
 
 /** Yields a page for each request, so the caller can show progress. @throws RequestError */
 export async function* findDeleted(client: Reader, selection: Selection, bytesMax = namesBytes.max): AsyncGenerator<DeletedPage> {
   const { name, isPrefix, sinceMs = 0, signal } = selection;
-  let { unfound, unnamed } = await tombstonesOf(client, selection, bytesMax);
+  const ask = atOneEndpoint(client, signal);
+  let { unfound, unnamed } = await tombstonesOf(ask, selection, bytesMax);
   const hasAllNames = unnamed === 0;
   let [searchedToMs, oldestMs, reachMs] = [null, null, null] as [Time, Time, Time];
   for (let cursor: string | null = ""; cursor !== null; ) {
-    const page: DeletionsResponse = await get(client, "/v1/deletions", { [isPrefix ? "prefix" : "key"]: name, cursor }, signal);
+    const page: DeletionsResponse = await ask("/v1/deletions", { [isPrefix ? "prefix" : "key"]: name, cursor });
     cursor = page.cursor;
     oldestMs = page.oldestMs ?? oldestMs;
     searchedToMs = page.searchedToMs ?? searchedToMs;
@@ -94,13 +98,13 @@ export async function* findDeleted(client: Reader, selection: Selection, bytesMa
   if (unnamed > 0) yield { keys: [], searchedToMs, reachMs, unnamed };
 }
 
-async function tombstonesOf(client: Reader, { name, isPrefix, read, signal }: Selection, bytesMax: number) {
+async function tombstonesOf(ask: Ask, { name, isPrefix, read }: Selection, bytesMax: number) {
   const unfound = new Map<string, Tombstone>();
   let [unnamed, bytes] = [0, 0];
   const query = { prefix: name, tombstones: "true", keysOnly: "true", limit: String(isPrefix ? pageKeys : 1) };
   for (let cursor: string | null = ""; cursor !== null; ) {
     // The first page waits for the writes of the whole prefix.
-    const page: TombstonesResponse = await get(client, "/v1/kv", { ...query, cursor, read: cursor === "" ? read : "local" }, signal);
+    const page: TombstonesResponse = await ask("/v1/kv", { ...query, cursor, read: cursor === "" ? read : "local" });
     for (const { key, version, deleted } of page.entries) {
       if (deleted !== true || !(isPrefix || areSame(key, name))) continue;
       const id = JSON.stringify(key);
@@ -113,11 +117,21 @@ async function tombstonesOf(client: Reader, { name, isPrefix, read, signal }: Se
   return { unfound, unnamed };
 }
 
-async function get<T>(client: Reader, path: string, query: Record<string, WireBytes>, signal: AbortSignal | undefined): Promise<T> {
-  const response = await client.raw(`${path}?${queryOf(query)}`, { signal });
-  const json = jsonOf(response);
-  if (json === undefined) throw new Error(`the response of ${response.endpoint} is not JSON: check the address, and any proxy before it`);
-  return json as T;
+/** Another datacenter may not have executed the deletes yet, and would take their values for unknown. So a failover ends the search. */
+function atOneEndpoint(client: Reader, signal: AbortSignal | undefined): Ask {
+  let first: string | undefined;
+  return async <T>(path: string, query: Record<string, WireBytes>) => {
+    const response = await client.raw(`${path}?${queryOf(query)}`, { signal });
+    const { endpoint } = response;
+    first ??= endpoint;
+    const json = jsonOf(response);
+    if (endpoint === first && json !== undefined) return json as T;
+    const message =
+      endpoint === first
+        ? `the response of ${endpoint} is not JSON: check the address, and any proxy before it`
+        : `the search for deleted keys failed over from ${first} to ${endpoint}, which has another change stream: start it again`;
+    throw new NothingHappened({ code: "unreachable", message, status: null, endpoint, details: {} });
+  };
 }
 
 /**
@@ -127,20 +141,30 @@ async function get<T>(client: Reader, path: string, query: Record<string, WireBy
  * @returns the keys that are not restored. @throws RequestError
  */
 export async function restore(client: Pick<Client, "propose">, keys: readonly DeletedKey[], signal?: AbortSignal): Promise<DeletedKey[]> {
-  const wanted = keys.filter(({ obstacle }) => obstacle === null);
   const left = keys.filter(({ obstacle }) => obstacle !== null);
-  if (wanted.length === 0) return left;
+  const wanted = keys.filter(({ obstacle }) => obstacle === null);
   const short = (bytes: WireBytes) => toShortWire(fromWire(bytes));
   const commands = wanted.map(
     ({ key, version, value }) => ({ kind: "checkAndSet", key: short(key), expectVersion: version, newValue: short(value ?? "") }) as const,
   );
-  try {
-    const { results } = await client.propose(commands, { signal });
-    return [...left, ...wanted.filter((_, i) => results[i]?.ok !== true).map((key) => ({ ...key, obstacle: "changed" as const }))];
-  } catch (error) {
-    // A condition that is not met returns the current value, so the results may be too large although the request is not.
-    if (!(error instanceof NothingHappened) || error.status !== 413 || wanted.length === 1) throw error;
-    const first = await restore(client, wanted.splice(0, wanted.length >> 1), signal);
-    return [...left, ...first, ...(await restore(client, wanted, signal))];
+  for (let [at, count] = [0, commands.length]; at < commands.length; ) {
+    const part = commands.slice(at, at + count);
+    const response = await proposeUnlessTooLarge(client, part, signal);
+    if (response === null) count = Math.ceil(part.length / 2);
+    for (const { ok } of response?.results ?? []) {
+      const key = wanted[at++] as DeletedKey;
+      if (!ok) left.push({ ...key, obstacle: "changed" });
+    }
   }
+  return left;
+}
+
+/** A condition that is not met returns the current value, so the results may be too large although the request is not. */
+async function proposeUnlessTooLarge(client: Pick<Client, "propose">, commands: readonly CommandJson[], signal: AbortSignal | undefined) {
+  const canSplit = commands.length > 1;
+  if (canSplit && JSON.stringify(commands).length > requestCharactersMax) return null;
+  return client.propose(commands, { signal }).catch((error: unknown) => {
+    if (canSplit && error instanceof NothingHappened && error.status === 413) return null;
+    throw error;
+  });
 }

@@ -35,7 +35,11 @@ export function createKeyCounts({ store, limits }: Pick<Ports, "store" | "limits
       counts.set(lease, count + added);
       if (counts.size > limits.leasesMax) counts.delete(counts.keys().next().value as LeaseId);
       if (count >= limits.leaseKeysMax)
-        throw new EpoxyError("tooLarge", `lease ${lease} has ${limits.leaseKeysMax} keys already: grant another one; nothing was proposed`);
+        throw new EpoxyError(
+          "tooLarge",
+          `lease ${lease} has ${limits.leaseKeysMax} keys already: grant another one; nothing was proposed`,
+          { lease },
+        );
     },
     retain(live) {
       for (const lease of counts.keys()) if (!live.has(lease)) counts.delete(lease);

@@ -4,6 +4,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
+import { previousWeight } from "../../protocol/wire/weight.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type SearchDeps, searchChanges, streamName } from "./search.ts";
 
@@ -15,7 +16,10 @@ export type DeletionsPage = {
 };
 type Deps = SearchDeps & Pick<AppDeps, "replica">;
 
-/** A page ends after this many bytes, so that it usually fits into the one proposal that restores it. */
+/**
+ * A page has this share of `pageBytesMax`, so that it usually fits into the one proposal that restores it. Of a larger change it has this
+ * share too, because each page reads the whole change again.
+ */
 const PAGE_SHARE = 1 / 4;
 
 /** @throws EpoxyError badRequest, notReady */
@@ -36,11 +40,12 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
   const searched = await searchChanges(deps, {
     cursor: cursor?.slice(stream.length),
     itemsOf: (change) => deletionsOf(change).filter(({ key }) => key !== "" && isWanted(key)),
-    take(deletion, { details }) {
+    take(deletion, change) {
       if (newest.has(deletion.key)) return "more";
-      newest.set(deletion.key, { ...deletion, atMs: details?.atMs ?? 0 });
+      newest.set(deletion.key, { ...deletion, atMs: change.details?.atMs ?? 0 });
       bytes += deletion.key.length + (deletion.value?.length ?? 0);
-      return newest.size >= fixedLimits.commandsMax || bytes >= limits.pageBytesMax * PAGE_SHARE ? "full" : "more";
+      const isFull = bytes >= limits.pageBytesMax * PAGE_SHARE && bytes >= previousWeight(change) * PAGE_SHARE;
+      return isFull || newest.size >= fixedLimits.commandsMax ? "full" : "more";
     },
   });
   // Versions never repeat, so a deletion is the key's last change exactly if the key still has its tombstone.

@@ -33,7 +33,7 @@ export async function checkCommands(deps: Deps, permissions: TokenPermissions, c
   checkAll(commands);
   for (const lease of new Set(attaches.map((attach) => attach.lease))) {
     if (!(await hasKeyOutside(deps, lease, prefixesOf(permissions, "write")))) continue;
-    for (const attach of attaches) if (attach.lease === lease && !(await addsNoKey(deps, attach))) throw forbiddenLease("write");
+    for (const attach of attaches) if (attach.lease === lease && !(await addsNoKey(deps, attach))) throw forbiddenLease("write", lease);
   }
 }
 
@@ -56,11 +56,11 @@ async function addsNoKey({ replica }: Deps, { key, lease, expect }: Attach): Pro
  */
 export async function checkLease(deps: Deps, permissions: TokenPermissions, scope: Scope, lease: LeaseId): Promise<void> {
   if (!hasPermission(permissions, scope, "") && (await hasKeyOutside(deps, lease, prefixesOf(permissions, scope))))
-    throw forbiddenLease(scope);
+    throw forbiddenLease(scope, lease);
 }
 
-function forbiddenLease(scope: Scope): EpoxyError {
-  return new EpoxyError("forbidden", `the lease has keys that this token may not ${scope}: grant a lease for your own keys`);
+function forbiddenLease(scope: Scope, lease: LeaseId): EpoxyError {
+  return new EpoxyError("forbidden", `the lease has keys that this token may not ${scope}: grant a lease for your own keys`, { lease });
 }
 
 /**

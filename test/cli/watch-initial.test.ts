@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { withInitial } from "../../cli/commands/watch-initial.ts";
 import { launcher } from "../../cli/package-root.ts";
+import { Secret } from "../../server/access/secret.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
@@ -13,12 +14,16 @@ import { runCli } from "./api-stub.ts";
 const HANDLER = 'echo "$EPOXY_WATCH_EVENT,$EPOXY_WATCH_INITIAL,$EPOXY_WATCH_VERSION,$(cat)"; test -n "$EPOXY_WATCH_INITIAL"';
 
 test("the command runs for the state at the start, and then for the next change", async (t) => {
-  const { apiUrl } = (await servedCluster(t)).places[0];
+  const tokens = [
+    { scope: "admin", token: new Secret(adminToken) },
+    { scope: "read", token: new Secret("reader") },
+  ];
+  const { apiUrl } = (await servedCluster(t, { tokens })).places[0];
   const client = steadyClient({ endpoints: [apiUrl], token: adminToken });
   t.after(() => client.close());
   const watch = async (filter, key) => {
     const args = [launcher, "watch", "--api", apiUrl, ...filter, "--initial", "--", "sh", "-c", HANDLER];
-    const child = spawn(process.execPath, args, { env: { ...process.env, EPOXY_TOKEN: adminToken } });
+    const child = spawn(process.execPath, args, { env: { ...process.env, EPOXY_TOKEN: "reader" } });
     t.after(() => child.kill("SIGKILL"));
     let [stdout, stderr] = ["", ""];
     child.stdout.on("data", (chunk) => (stdout += chunk));

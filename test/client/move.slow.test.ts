@@ -310,3 +310,20 @@ test("the cost follows the folder and not the keys around it, and one page is he
   assert.deepEqual(larger, { listed: 4_096, gets: 4_096, proposals: 8, heldMax: 257 });
   assert.ok(names < 5 * alone.scanned, `${names}`);
 });
+
+test("a copy of a key whose TTL is replaced meanwhile gets the new lease, and not the released one", async (t) => {
+  const { run, other } = await setUp(t);
+  await other.put("a/k", "old", { ttlMs });
+  const replace = (nth) => nth === 1 && other.put("a/k", "locked", { ttlMs });
+  assert.equal((await run({ from: "a/k", to: "b/k", isPrefix: false, isCopy: true }, replace)).done, 1);
+  const [source, copy] = [await other.get("a/k"), await other.get("b/k")];
+  assert.deepEqual([copy.value, copy.lease], ["locked", source.lease]);
+});
+
+test("a lease that the token may not use holds up only its own keys", async (t) => {
+  const { run, other, stored } = await setUp(t, "team");
+  await other.put("a/plain", "v");
+  await other.put("a/trial", "v", { ttlMs });
+  assert.deepEqual((await run({ isCopy: true })).skipped, { leaseForbidden: { count: 1, keys: ["a/trial"] } });
+  assert.deepEqual(Object.keys(await stored()), ["a/plain", "a/trial", "b/plain"]);
+});

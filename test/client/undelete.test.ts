@@ -217,3 +217,21 @@ test("the route lists a deletion only while the key has its tombstone", async (t
     ["deleted"],
   );
 });
+
+test("a change with many large values takes four requests, and is restored in proposals that fit", async (t) => {
+  const { client, other, pages, searches } = await serve(t);
+  const keys = Array.from({ length: 16 }, (_, i) => `large/${i}`);
+  for (const key of keys) await other.put(key, "x".repeat(2 ** 20));
+  await setAll(other, keys, null);
+  const found = await pages("large/");
+  assert.equal(searches(), 4);
+  for (const page of found) assert.deepEqual(await restore(client, page.keys), []);
+  assert.equal(await other.count({ prefix: "large/", read: "linearizable" }), keys.length);
+});
+
+test("a search that fails over ends, because the other datacenter may lack the deletes", async (t) => {
+  const { client, other, drop } = await serve(t);
+  await drop("k", "v");
+  const raw = (path) => (path.startsWith("/v1/kv") ? other : client).raw(path);
+  await assert.rejects(findDeleted({ raw }, { name: "k", isPrefix: true, read: "linearizable" }).next(), /failed over.*start it again/);
+});

@@ -47,9 +47,16 @@ export const keys: readonly Mutant[] = [
   mutant(
     "a move does not check the version of its source",
     "epoxy-client/src/move-plan.ts",
-    "const checksSources = !isCopy || steps.length > 1;",
-    "const checksSources = false;",
+    "const checksSources = !isCopy || steps.length > 1 ||",
+    "const checksSources =",
     "client/move.slow: a source that changes",
+  ),
+  mutant(
+    "a copy takes a lease that its source no longer has",
+    "epoxy-client/src/move-plan.ts",
+    " || steps[0]?.source.lease !== undefined",
+    "",
+    "client/move.slow: TTL is replaced",
   ),
   mutant(
     "a move does not check that its destination is still absent",
