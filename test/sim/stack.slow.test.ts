@@ -16,6 +16,7 @@ test("the real client, routes and replicas keep their promises under faults", as
     "deletePrefix: ok",
     "atomic move: ok",
     "paged move: ok",
+    "undelete: a key is restored",
     "lock: handover",
     "lease: ended during an update",
     "cache: checked",

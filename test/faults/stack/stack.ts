@@ -20,6 +20,8 @@ export type Stack = {
   readonly bulk: { readonly valueBytes: number; readonly keys: number };
   /** Whether tombstones are purged. A key that is created again may then skip versions. */
   readonly purgesTombstones?: boolean;
+  /** Whether a member is lost or receives a snapshot. No tombstone is purged meanwhile (spec/TOMBSTONES.md). */
+  isPurgeHeldUp?(): boolean;
   /** A real client with all endpoints, which prefers the datacenter with this number. */
   connect(first: number): Client;
   /** Starts a gateway for each of these datacenters, which prefers it and fails over to the others. */

@@ -43,12 +43,15 @@ export async function consulQueries(work: Work, consul: Consul) {
 /** A purge lowers the indexes of the key and of its prefix while the queries are blocked. */
 async function recreateAfterPurge({ stack }: Work, consul: Consul, key: string, change: (value: string | null) => Promise<void>) {
   const { index } = await consul.insist("GET", `kv/${key}`);
+  let wasHeldUp = false;
   const isPurged = async () => {
+    wasHeldUp ||= stack.isPurgeHeldUp?.() === true;
     const reply = await consul.insist("GET", `kv/${key}`);
     if (reply.code === 200) await change(null);
     return reply.index < index;
   };
-  if (!(await eventually(stack, isPurged, 500))) return stack.violation(`the tombstone of ${key} is not purged`);
+  if (!(await eventually(stack, isPurged, 500))) 
+    return wasHeldUp ? stack.count("consul: purge held up by a member") : stack.violation(`the tombstone of ${key} is not purged`);
   stack.count("consul: tombstone purged");
   await change("recreated");
   if ((await consul.insist("PUT", `kv/${key}?cas=${index}`, "outdated")).text !== "false")
