@@ -42,7 +42,11 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--if-exists", "write only if the key exists")
     .option("--if-version <version>", "write only if the key has this version")
     .option("--lease <id>", "delete the key when this lease expires or is revoked; exit code 3 if it already has")
-    .addOption(new Option("--ttl <seconds>", "delete the key after this time, by granting a lease for it").conflicts("lease"))
+    .addOption(
+      new Option("--ttl <seconds>", "delete the key after this time, at most 604800 (7 days), by granting a lease for it").conflicts(
+        "lease",
+      ),
+    )
     .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
     .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 60\n  epoxy put photo - < photo.jpg")
     .action(async (...all) => (await import("./put.ts")).put(...all));
@@ -148,7 +152,7 @@ function registerManyKeyCommands(program: Command): void {
     .option("--since <time>", sinceHelp)
     .addHelpText(
       "after",
-      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\n`epoxy list --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
+      "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\nWithout --since, keys that were moved away or deleted long ago come back too.\n`epoxy list PREFIX --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
     )
     .action(async (...all) => (await import("./undelete.ts")).undelete(...all));
 }
@@ -165,7 +169,7 @@ function registerMoveCommands(program: Command): void {
       .addOption(new Option("--if-absent", "skip the keys whose destination exists").conflicts("overwrite"))
       .option("--leased", `also ${verb} and overwrite keys with a lease other than that of put --ttl; be sure that none is a lock`)
       .option("--dry-run", "print what would happen to each key, and change nothing")
-      .option("--base64", "both are given in base64, and keys are shown in it")
+      .option("--base64", "the source, the destination and the keys in the output are in base64")
       .addHelpText(
         "after",
         `\nLocks are skipped. After an interruption, run the command again.\n\nExamples:\n  epoxy ${name} greeting welcome\n  epoxy ${name} staging/ production/ --prefix --dry-run\n  epoxy ${name} staging/ production/ --prefix --overwrite`,
@@ -185,7 +189,12 @@ function registerStreamCommands(program: Command): void {
     .option("--progress", "say about once a second how old the stream is")
     .option("--base64", keysInBase64)
     .option("--after <position>", "continue after this position (the id of an event, as --json shows it)")
-    .addOption(new Option("--initial", "also run the command once at the start: with the value of --key, or with a gap").conflicts("after"))
+    .addOption(
+      new Option(
+        "--initial",
+        "also run the command once at the start: with the current value of --key, or a gap event for a prefix",
+      ).conflicts("after"),
+    )
     .addHelpText(
       "after",
       "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
@@ -198,8 +207,9 @@ function registerStreamCommands(program: Command): void {
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
   withClientOptions(program.command("import <file>"))
     .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")
-    .option("--if-absent", "leave keys as they are that exist")
-    .option("--prefix <prefix>", "put this before every key of the file")
+    .option("--if-absent", "skip keys that already exist; the default with --prefix")
+    .addOption(new Option("--overwrite", "replace keys that already exist; the default without --prefix").conflicts("ifAbsent"))
+    .option("--prefix <prefix>", "put this text before every key of the file; for a folder, end it with /")
     .option("--base64", "the prefix is given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
     .option("--allow-incomplete", "accept etcd output that is truncated or has no values")

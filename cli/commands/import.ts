@@ -23,6 +23,7 @@ import { createWaitLine } from "../wait-line.ts";
 
 type Options = {
   readonly ifAbsent?: boolean;
+  readonly overwrite?: boolean;
   readonly format?: EntryFormat;
   readonly allowIncomplete?: boolean;
   readonly prefix?: string;
@@ -48,7 +49,7 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
   refuseGarbled([options.prefix ?? ""]);
   const source = await openSource(file);
   const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
-  const ifAbsent = options.ifAbsent === true;
+  const ifAbsent = options.ifAbsent ?? (options.prefix !== undefined && options.overwrite !== true);
   const warnings: string[] = [];
   const repeats = new RepeatedKeys();
   let counts: ImportCounts = { written: 0, kept: 0 };

@@ -4,7 +4,7 @@ import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
-import { type ExitCode, exit } from "../exit.ts";
+import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, inBase64, json, line, note, showShort, showStored, table, write } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
@@ -34,6 +34,7 @@ async function listKeys({ client, options, json: isJson }: Context<Options>, tex
   const limit = limitOf(options);
   const { read, delimiter } = options;
   const [prefix, contains] = [text, options.contains].map((given) => (given === undefined ? undefined : keyOf(given, options)));
+  if (contains?.length === 0) throw new UsageError("--contains is empty: give the text to search for");
   const query = { prefix, contains, read, maxAgeMs: maxAgeOf(options), delimiter };
   const pagesWith = (keysOnly: boolean) => {
     const pages = pagesOf(client, { ...query, keysOnly }, limit);

@@ -1,6 +1,14 @@
 /** `epoxy cp` and `epoxy mv`. */
 import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
+import {
+  applyMove,
+  isRefused,
+  MoveConflict,
+  type MoveReport,
+  previewMove,
+  skippedCount,
+  slashWarning,
+} from "../../epoxy-client/src/move.ts";
 import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/move-plan.ts";
 import { InputError } from "../../input/input-error.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
@@ -31,8 +39,10 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
     includesLeased: options.leased === true,
   };
   const verb = isCopy ? "copied" : "moved";
+  let leased = 0;
   const preview = await withProgress(context, (say) =>
     previewMove({ client, move }, async (report, steps) => {
+      leased += steps.filter(({ source, outcome }) => source.lease !== undefined && !isSkipped(outcome)).length;
       if (options.dryRun) await printSteps(context, steps);
       else if (!report.isAtomic) say(`${totalOf(report)} keys checked`);
     }),
@@ -40,11 +50,15 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
     throw error instanceof InputError ? new UsageError(`${error.message}. Nothing was changed.`) : error;
   });
   if (isRefused(move, preview)) {
+    if (context.json) json({ ...preview, done: 0, overwritten: 0, same: 0 });
     noteSkipped(preview, move, options);
     throw new CommandError(`no key ${options.dryRun ? "would be" : "was"} ${verb}, because a destination exists`, exit.conditionNotMet);
   }
+  const warning = slashWarning(move);
+  if (warning !== null && preview.done > 0) note(warning);
+  if (isCopy && leased > 0) note(`${leased} keys have the lease of their source, so the copies are deleted when it expires.`);
   if (!preview.isAtomic)
-    note(`${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, and other clients see the steps.`);
+    note(`${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, which is not atomic.`);
   const report = options.dryRun ? preview : await apply(context, move, preview, verb);
   const { done, overwritten, same, added } = report;
   if (totalOf(report) === 0 && !move.isPrefix)

@@ -52,7 +52,7 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   const end = await search(context, selection, async (all) => {
     const keys = all.slice(0, limit - count);
     count += keys.length;
-    if (output !== null) await output.add(keys);
+    if (output !== null) await output.add(keys.map(({ obstacle, ...key }) => ({ ...key, reason: obstacle })));
     else if (keys.length > 0 && !options.countOnly) await printKeys(keys, options);
     return count === limit ? "stop" : undefined;
   });

@@ -2,7 +2,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
+import { applyMove, isRefused, type MoveReport, previewMove, skippedCount, slashWarning } from "../../epoxy-client/src/move.ts";
 import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/move-plan.ts";
 import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, plural } from "../core/format.ts";
@@ -85,6 +85,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
         From <span class="bytes">{labelOf(from, 300)}</span>
       </p>
       <MoveFields fields={fields} mayMove={mayMove} isDisabled={isBusy} onChange={change} />
+      {preview !== null && slashWarning(move) !== null && <Notice tone="warning">{slashWarning(move)}</Notice>}
       {preview !== null && <Preview move={move} report={preview} />}
       {isBusy && <p role="status">{`${isWriting ? doing : "Checking"}… ${plural(keysSeen, "key")} so far`}</p>}
       <ErrorNotice error={error} />
@@ -149,7 +150,7 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
 function Preview({ move, report }: { readonly move: Move; readonly report: MoveReport }): JSX.Element {
   const { done, overwritten, isAtomic } = report;
   const verb = move.isCopy ? "copied" : "moved";
-  const how = isAtomic ? "in one transaction." : "page by page. This is not atomic, so other clients see the steps.";
+  const how = isAtomic ? "in one transaction." : "page by page. This is not atomic.";
   const isPossible = done > 0 && !isRefused(move, report);
   return (
     <>

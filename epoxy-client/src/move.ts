@@ -45,6 +45,14 @@ export function isRefused(move: Move, preview: MoveReport): boolean {
   return move.ifExists === "refuse" && preview.skipped.exists !== undefined;
 }
 
+/** A prefix is only text, which users of `cp` do not expect. Null if both names agree. */
+export function slashWarning({ from, to }: Move): string | null {
+  const isFolder = (name: WireBytes) => fromWire(name).at(-1) === "/".charCodeAt(0);
+  return isFolder(from) === isFolder(to)
+    ? null
+    : "Only one of the two ends with a slash. The destination is taken as it is, and no slash or name is added.";
+}
+
 export function skippedCount({ skipped }: MoveReport): number {
   return Object.values(skipped).reduce((sum, { count }) => sum + count, 0);
 }
@@ -68,7 +76,7 @@ function checkNames({ from, to, isPrefix }: Move): void {
   const [source, destination] = [fromWire(from), fromWire(to)];
   const shared = Math.min(source.length, destination.length);
   if (isPrefix && source.subarray(0, shared).every((byte, at) => byte === destination[at]))
-    throw new InputError("the prefixes overlap, since one begins with the other: go through a third prefix, in two steps");
+    throw new InputError("the prefixes overlap, since one begins with the other: move the keys to a temporary prefix first");
   if (shared === 0 || Math.max(source.length, destination.length) > keyBytesMax)
     throw new InputError(`the source and the destination must have 1 to ${keyBytesMax} bytes`);
   if (areSame(from, to)) throw new InputError("the source and the destination are the same key");

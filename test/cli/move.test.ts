@@ -107,3 +107,19 @@ test("a key with a TTL is no lock, so it moves unasked and keeps its lease", asy
   assert.deepEqual(await run("mv a/ b/ --prefix"), [0, "2 keys moved\n", ""]);
   assert.equal((await client.get("b/trial")).lease, lease);
 });
+
+test("import --prefix overwrites only when it is asked to", async (t) => {
+  const { client, run } = await served(t, "p/a");
+  const file = '{"key":"a","value":"imported"}\n';
+  assert.equal((await run("import - --prefix p/", file))[1], "0 keys written, 1 were there already\n");
+  assert.equal((await run("import - --prefix p/ --overwrite", file))[1], "1 keys written\n");
+  assert.equal((await client.get("p/a")).value, "imported");
+});
+
+test("a copy warns of a missing slash and of a shared lease, and a refused one still prints JSON", async (t) => {
+  const { client, run } = await served(t, "a/1", "b/1");
+  await client.put("a/2", "v", { ttlMs: 3_600_000 });
+  assert.match((await run("cp a/ c --prefix"))[2], /only one of the two ends with a slash.*\n1 keys have the lease of their source/is);
+  const [code, stdout] = await run("cp a/2 b/1 --json");
+  assert.deepEqual([code, JSON.parse(stdout).done, JSON.parse(stdout).skipped], [3, 0, { exists: { count: 1, keys: ["a/2"] } }]);
+});

@@ -37,7 +37,7 @@ test("list --deleted shows each key's time, state and value, the newest first, a
   assert.deepEqual(await run("list app/ --deleted --count-only"), [0, "3\n", ""]);
   assert.deepEqual(await run("list app/ --deleted --since 2999-01-01"), [0, "", REACH]);
   const { deleted, reachMs } = JSON.parse((await run("list app/ --deleted --json"))[1]);
-  assert.deepEqual(deleted[0], { key: "app/b", version: 2, atMs: deleted[0].atMs, value: "was app/b", obstacle: null });
+  assert.deepEqual(deleted[0], { key: "app/b", version: 2, atMs: deleted[0].atMs, value: "was app/b", reason: null });
   assert.ok(deleted.length === 3 && reachMs <= deleted[2].atMs);
 });
 

@@ -1,9 +1,10 @@
 /** Sets or removes the TTL of a key, by writing its value again with another lease or with none. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { parseLockKey, type WireBytes } from "../../../epoxy-client/src/client.ts";
+import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
-import { consulValueOf } from "../../../input/consul-entries.ts";
+import { isLock } from "../../../epoxy-client/src/is-lock.ts";
+import { mayBeHeld } from "../../../epoxy-client/src/ttl.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
@@ -75,9 +76,9 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
       <p class="muted">
         The TTL counts from now, and is at most 7 days. The value is written again if the key still has version {version}.
       </p>
-      {(lease !== undefined || parseLockKey(name) !== null || consulValueOf(value)?.session != null) && (
+      {(mayBeHeld(lease) || isLock({ key: name, value, lease })) && (
         <Notice tone="warning">
-          If a program holds this key, as it does a lock, it may lose the key, and the key no longer ends with that program.
+          This key may be a lock. Changing its TTL takes it from its holder, and it is then no longer released when that holder fails.
         </Notice>
       )}
       {error instanceof NothingHappened && error.code === "preconditionFailed" ? (

@@ -58,8 +58,8 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       )}
       <ErrorNotice error={count.error} />
       <p>
-        All of them are deleted in every datacenter, including those in subfolders. The deletion is not atomic. Export them first to keep a
-        copy.
+        All of them are deleted in every datacenter, including those in subfolders. The deletion is not atomic. They can be undeleted only
+        for a while, so export them first to keep a copy.
       </p>
       <label class="field">
         Type the prefix to confirm

@@ -91,7 +91,7 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
       <div class="card">
         <div class="card-header">
           <Breadcrumbs prefix={prefix} isCurrent />
-          <SearchForm key={binaryOf(prefix)} place={place} />
+          {!showsDeleted && <SearchForm key={binaryOf(prefix)} place={place} />}
         </div>
         <Listing key={JSON.stringify([place, actionsDone])} place={place} trail={trail} />
       </div>

@@ -47,6 +47,7 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
         Restores the last values of the deleted keys with the prefix <span class="bytes">{labelOf(prefix)}</span>. No newer write is
         overwritten. A key stays deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.
       </p>
+      <p>Without a time, keys that were moved away or deleted long ago come back too.</p>
       <label class="field">
         Only keys deleted since (optional)
         <input type="datetime-local" step={1} value={since} onInput={(event) => setSince(event.currentTarget.value)} />

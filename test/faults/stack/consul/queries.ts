@@ -50,7 +50,7 @@ async function recreateAfterPurge({ stack }: Work, consul: Consul, key: string, 
     if (reply.code === 200) await change(null);
     return reply.index < index;
   };
-  if (!(await eventually(stack, isPurged, 500))) 
+  if (!(await eventually(stack, isPurged, 500)))
     return wasHeldUp ? stack.count("consul: purge held up by a member") : stack.violation(`the tombstone of ${key} is not purged`);
   stack.count("consul: tombstone purged");
   await change("recreated");

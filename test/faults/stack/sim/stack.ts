@@ -55,7 +55,9 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     ...{ runtime, servers, form, bulk: shape.bulk, purgesTombstones: shape.purgesTombstones, cluster: () => cluster },
     ...faultsOf(world, { servers, datacenterAt, cluster: () => cluster }),
     isPurgeHeldUp: () =>
-      [...observer.ledger.mirrors.values()].some(({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0)),
+      [...observer.ledger.mirrors.values()].some(
+        ({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
+      ),
     connect: (first) => assembleClient({ endpoints: endpointsFrom(first) }, { runtime, agent: createAgent(runtime, servers) }),
     startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom)),
     async importKeys(client, entries) {
