@@ -36,8 +36,12 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
   if (output !== null) output.end({ restored, ...end });
   else if (selection.isPrefix || restored > 0) line(`${restored} keys restored`);
   if (restored + skipped === 0 && !selection.isPrefix) {
-    const why = options.since === undefined ? "it exists, was never written, or its tombstone was purged" : `it was not deleted since then`;
-    throw new CommandError(`${quote(selection.name)} is not restored: ${why}. For a folder, give --prefix`, exit.conditionNotMet);
+    const missing =
+      options.since === undefined
+        ? "it was never written, or its tombstone was purged. For a folder, give --prefix"
+        : "it was not deleted since then";
+    const why = (await client.get(selection.name)) === null ? missing : "it exists";
+    throw new CommandError(`${quote(selection.name)} is not restored: ${why}`, exit.conditionNotMet);
   }
   if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
   return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;

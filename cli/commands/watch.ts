@@ -25,7 +25,8 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     if (options.progress) throw new UsageError("--progress cannot be used with a command, which runs only for changes and gaps");
     if (options.previous && !asJson) throw new UsageError("with a command, --previous needs --json, which passes the whole event");
     checkHandler(command);
-  } else if (options.initial) throw new UsageError("--initial needs a command, as in: epoxy watch --initial PREFIX -- COMMAND");
+  } else if (options.initial)
+    throw new UsageError('--initial needs a prefix and a command. For all keys, use: epoxy watch --initial "" -- COMMAND');
   else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
     note(`a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`);
   const stop = new AbortController();
