@@ -24,6 +24,8 @@ export async function runMemorySeed(seed: number, count: Tally["count"], { keeps
   const untune = tune(world, { rng: null, keepsStacks: keepsLines });
   // Most of the virtual time is idle, and heartbeats would be most of the events.
   world.limits.progressEveryMs = 1_000;
+  // Still longer than a put.
+  world.limits.unusedLeaseMs = 15_000;
   const census = createCensus();
   // The tally grows with each new kind of outcome, so it is filled only after the last census.
   const counted: string[] = [];

@@ -154,5 +154,7 @@ const keysForAWeek: Actor = async (work) => {
   }
   return async (client) => {
     for (const key of keys.keys()) await check(client, key);
+    // The voters then release their leases, which the search for growing memory relies on.
+    await insist(stack, () => client.deletePrefix(`${work.prefix}week/`));
   };
 };
