@@ -17,7 +17,7 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     await putAll(client, numbered("moving/old/", 300));
     await client.put("moving/old/<b>taken", "new");
     await client.put("moving/new/<b>taken", "old");
-    await client.put("moving/old/job", "locked", { ttlMs: 3_600_000 });
+    await client.put("moving/old/job", "locked", { lease: await client.lease({ ttlMs: 3_600_000 }) });
     const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=moving/old/");
     await shown.press("Copy or move");
     await shown.confirm("Preview", "The prefixes overlap");
@@ -37,7 +37,7 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
 
   test("a key with a lease moves on request, and keeps it", async (t) => {
     const client = clientAt(t, cluster.api(1).url);
-    await client.put("moving/session", "s", { ttlMs: 3_600_000 });
+    await client.put("moving/session", "s", { lease: await client.lease({ ttlMs: 3_600_000 }) });
     const { lease } = await client.get("moving/session");
     const shown = await openConsole(t, cluster.api(1).url, "#/key?key=moving/session");
     await shown.press("Copy or move");
