@@ -57,7 +57,8 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     assert.equal(await second.page.evaluate("document.activeElement.textContent"), "Review and save");
     await first.press("Edit");
     await append(first, " first");
-    await save(first);
+    await first.press("Review and save");
+    await first.confirm("Save anyway");
     assert.equal((await client.get(key)).value, `${json} first`);
 
     await second.press("All keys", "link");
@@ -67,7 +68,7 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
     await editorHas(second, "second");
     await second.checkLooks("key-editor");
     await second.press("Review and save");
-    await second.confirm("Save", "Conflict.");
+    await second.confirm("Save anyway", "Conflict.");
     await second.page.keyboard.press("Enter");
     for (const text of ["} first", "second"]) await editorHas(second, text, "dialog");
     await second.checkLooks("key-conflict");
