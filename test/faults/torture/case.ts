@@ -45,6 +45,8 @@ export type TortureCase = {
   readonly datacenters?: 1 | 3 | 5;
   /** Server processes of each datacenter, on its one Redis; 1 unless given. */
   readonly servers?: 1 | 2;
+  /** The store of every datacenter; Redis unless given. */
+  readonly store?: "postgres";
   /** How long the faults go on, unless the command line says otherwise. */
   readonly seconds: number;
   /** Parameters that the command line may override. */

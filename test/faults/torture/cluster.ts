@@ -87,6 +87,9 @@ export async function startTortureCluster(datacenters: number, options: Options 
   const { signed = false, servers = 1 } = options;
   const folder = mkdtempSync(join(dataRoot, "epoxy-torture-"));
   const failpoints = mkdtempSync(join(tmpdir(), "epoxy-failpoints-"));
+  const synced = compileSynced(failpoints);
+  if (synced === null) delete process.env["LD_PRELOAD"];
+  else process.env["LD_PRELOAD"] = synced;
   const stores = await startStores(options.stores ?? [], failpoints);
   process.env["EPOXY_TEST_FAILPOINTS"] = failpoints;
   const buildsFile = join(failpoints, "builds");
@@ -103,9 +106,6 @@ export async function startTortureCluster(datacenters: number, options: Options 
   if (signed) preloads.push("data:text/javascript,process.env.EPOXY_PEER_SECRET=process.env.TORTURE_PEER_SECRET");
   process.env["TORTURE_PEER_SECRET"] = peerSecret;
   process.env["NODE_OPTIONS"] = preloads.map((url) => `--import=${url}`).join(" ");
-  const synced = compileSynced(failpoints);
-  if (synced === null) delete process.env["LD_PRELOAD"];
-  else process.env["LD_PRELOAD"] = synced;
   const size = { datacenters, learners: 0, servers, port: await freeBase() };
   const died: Died[] = [];
   const links = createLinks();

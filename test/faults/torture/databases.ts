@@ -12,7 +12,7 @@ export type Database = {
   /** Bypasses the proxy. */
   readonly url: string;
   readonly proxy: PostgresProxy;
-  readonly nodes: readonly { readonly name: string; readonly server: Pick<TestPostgres, "kill" | "restart"> }[];
+  readonly nodes: readonly { readonly name: string; readonly server: Pick<TestPostgres, "kill" | "restart" | "data"> }[];
   /** Drops the replica's schema. No server or worker may be running. */
   empty(): Promise<void>;
   stop(): Promise<void>;

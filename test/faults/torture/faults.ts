@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../support/wait.ts";
 import type { Run } from "./case.ts";
 import type { Target } from "./cluster.ts";
-import { truncateToSynced } from "./disk/synced.ts";
+import { truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
 
 /** One fault after the other, each at the datacenter whose turn it is, with a pause that lets some of the load through. */
 export async function inTurn(run: Run, one: (datacenter: number) => Promise<void>): Promise<void> {
@@ -36,12 +36,15 @@ export async function killedFor(run: Run, at: readonly number[], ms: number, ...
   for (const datacenter of at) run.cluster.start(datacenter, ...which);
 }
 
-/** Simulates a power loss that leaves only synced data. With `appendfsync always`, that includes every acknowledged write. */
+/** Simulates a power loss that leaves only synced data. With the settings of deploy/, that includes every acknowledged write. */
 export async function powerLoss(run: Run, at = run.cluster.datacenters): Promise<void> {
   const { cluster } = run;
   await run.fault(at.length === cluster.datacenters.length ? "power loss everywhere" : "power loss of a datacenter", at, async () => {
-    await Promise.all(at.map((datacenter) => cluster.kill(datacenter)));
+    const servers = postgresServers(run, at);
+    await Promise.all([...at.map((datacenter) => cluster.kill(datacenter)), ...servers.map((server) => server.kill())]);
     run.count("power losses");
+    for (const { data } of servers) run.count("writes to the WAL undone", undoUnsyncedWal(data));
+    await Promise.all(servers.map((server) => server.restart()));
     for (const datacenter of at) {
       const bytes = truncateToSynced(redisFolder(run, datacenter));
       run.count("bytes truncated", bytes);
@@ -50,6 +53,22 @@ export async function powerLoss(run: Run, at = run.cluster.datacenters): Promise
     await restartAll(run, at);
   });
   await readyAgain(run, at);
+}
+
+/** Kills the store of each datacenter, whichever it is, and restarts it after `ms`. */
+export async function storeDown(run: Run, at: readonly number[], ms: number): Promise<void> {
+  const servers = postgresServers(run, at);
+  if (servers.length === 0) return down(run, "Redis killed", at, ms, "redis");
+  await run.fault("PostgreSQL killed", at, async () => {
+    await Promise.all(servers.map((server) => server.kill()));
+    await sleep(ms);
+    await Promise.all(servers.map((server) => server.restart()));
+  });
+  await readyAgain(run, at);
+}
+
+function postgresServers({ cluster }: Run, at: readonly number[]) {
+  return at.flatMap((datacenter) => cluster.stores.databaseOf(datacenter)?.nodes ?? []).map(({ server }) => server);
 }
 
 /** A torn write at the end of a log was never acknowledged, and Redis drops it. */

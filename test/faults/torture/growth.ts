@@ -1,20 +1,27 @@
-/** Detects leaks by sampling the cluster's memory and data sizes every few seconds. */
+/** Detects leaks by sampling the cluster's memory, data sizes and commit latency every few seconds. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
+import { sql } from "../../support/postgres-admin.ts";
 import type { Run } from "./case.ts";
 import { parts, type TortureCluster } from "./cluster.ts";
 import { descriptors, rssMiB } from "./processes.ts";
+import { countersAt } from "./scrape.ts";
 
 const everyMs = 20_000;
 const instancesKept = "records of instances";
+const commitLatency = "mean commit latency at dc-1, ms";
 /** The last quarter may be so many times the second one: compilers, caches and logs between two rewrites have their own pace. */
 const growthMax = 1.3;
 /**
  * Growth below this size is ignored. Redis keeps up to 256 MiB of recent changes and two days of idempotency records, which is no leak. So
  * the records that must be pruned within minutes are counted separately.
  */
-const slackOf = (name: string): number => (/^(memory|data|log) of a redis/i.test(name) ? 256 : name === instancesKept ? 2_000 : 40);
+const slackOf = (name: string): number =>
+  /^(memory|data|log) of a redis/i.test(name) ? 256 : ({ [instancesKept]: 2_000, [commitLatency]: 5 }[name] ?? 40);
+
+/** With indexes, TOAST and dead rows. */
+const TABLE_SIZES = "SELECT relname, pg_total_relation_size(relid) FROM pg_stat_user_tables WHERE schemaname = 'epoxy'";
 
 type Sizes = Readonly<Record<string, number>>;
 
@@ -22,15 +29,16 @@ type Sizes = Readonly<Record<string, number>>;
 export function watchGrowth(run: Run): { stop(): Promise<void> } {
   const samples: Sizes[] = [];
   let taking: Promise<unknown> = Promise.resolve();
+  const latencyMs = watchCommits(run.cluster);
   const timer = setInterval(() => {
-    taking = sizesOf(run.cluster).then((sizes) => samples.push(sizes));
+    taking = Promise.all([sizesOf(run.cluster), latencyMs()]).then(([sizes, ms]) => samples.push({ ...sizes, [commitLatency]: ms }));
   }, everyMs);
   return {
     async stop() {
       clearInterval(timer);
       await taking;
       if (samples.length < 4) return;
-      for (const name of Object.keys(samples[0] ?? {})) {
+      for (const name of new Set(samples.flatMap(Object.keys))) {
         const of = (from: number, to: number) =>
           middle(samples.slice(from * samples.length, to * samples.length).map((each) => each[name] ?? 0));
         const [before, after] = [of(0.25, 0.5), of(0.75, 1)];
@@ -39,6 +47,19 @@ export function watchGrowth(run: Run): { stop(): Promise<void> } {
         if (after > growthMax * before + slackOf(name)) run.violation(`${name} grew from ${before} to ${after}`);
       }
     },
+  };
+}
+
+/** @returns a function for the mean latency of the commits since its last call. The first datacenter never restarts */
+function watchCommits(cluster: TortureCluster): () => Promise<number> {
+  let last = { sum: 0, count: 0 };
+  return async () => {
+    const samples = [...(await countersAt(cluster.api(1), "epoxy_commit_seconds_(?:sum|count)").catch(() => []))];
+    const total = (part: string) => samples.reduce((sum, [name, value]) => sum + (name.includes(`_seconds_${part}`) ? value : 0), 0);
+    const [before, now] = [last, { sum: total("sum"), count: total("count") }];
+    if (now.count <= before.count) return 0;
+    last = now;
+    return Math.round((1_000 * (now.sum - before.sum)) / (now.count - before.count));
   };
 }
 
@@ -52,6 +73,12 @@ async function sizesOf(cluster: TortureCluster): Promise<Sizes> {
     for (const part of parts) {
       most(`memory of a ${part}, MiB`, rssMiB(cluster.pid(datacenter, part)));
       most(`descriptors of a ${part}`, descriptors(cluster.pid(datacenter, part)));
+    }
+    const database = cluster.stores.databaseOf(datacenter);
+    if (database !== null) {
+      // Nothing while it is down.
+      for (const [table, bytes] of await sql(database.url, TABLE_SIZES).catch(() => [])) most(`table ${table}, MiB`, mib(Number(bytes)));
+      continue;
     }
     const { storePort, folder } = cluster.place(datacenter);
     const { usedMiB, instances } = await held(storePort);

@@ -96,11 +96,11 @@ async function campaign(): Promise<number> {
           console.log(`left out: ${torture.name} needs ${lacks}`);
           continue;
         }
-        const { signed = false, servers = 1 } = torture;
+        const { signed = false, servers = 1, store = "redis" } = torture;
         const datacenters = Number(values.datacenters ?? torture.datacenters ?? 3);
         const fits = cluster?.datacenters.length === datacenters && cluster.apis(1).length === servers && isSigned === signed;
-        if (cluster !== null && !fits) cluster = await end(cluster);
-        cluster ??= await startTortureCluster(datacenters, { signed, servers });
+        if (cluster !== null && !(fits && cluster.stores.kindOf(1) === store)) cluster = await end(cluster);
+        cluster ??= await startTortureCluster(datacenters, { signed, servers, stores: Array(datacenters).fill(store) });
         isSigned = signed;
         const faultsMs = Number(values.seconds ?? torture.seconds) * 1000;
         const phases = { healthyMs: edgeMs, faultsMs, healedMs: edgeMs, healedWithinMs, respondsWithinMs };

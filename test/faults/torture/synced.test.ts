@@ -1,4 +1,4 @@
-/** A log truncated to its last sync keeps what `appendfsync always` acknowledged, and loses what `everysec` had not synced yet. */
+/** An emulated power loss keeps what the settings of deploy/ have acknowledged, and loses what weaker settings had not synced. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,16 +6,41 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
+import { startPostgres } from "../../support/postgres.ts";
+import { sql, sqlValue } from "../../support/postgres-admin.ts";
 import { startRedis } from "../../support/redis.ts";
-import { compileSynced, lacksCompiler, slowSync, truncateToSynced } from "./disk/synced.ts";
+import { compileSynced, lacksCompiler, slowSync, truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
 
 const lacking = lacksCompiler();
 
-test("a log truncated to its last sync", { skip: lacking === null ? false : `this machine lacks ${lacking}` }, async (t) => {
+const skip = lacking === null ? false : `this machine lacks ${lacking}`;
+
+function preload(t): void {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-synced-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   process.env["LD_PRELOAD"] = compileSynced(folder) ?? "";
   t.after(() => delete process.env["LD_PRELOAD"]);
+}
+
+test("a WAL without its unsynced writes keeps every commit, unless fsync is off", { skip }, async (t) => {
+  preload(t);
+  // With fsync off, no table page may reach its file before the kill.
+  const server = await startPostgres({ settings: { autovacuum: "off", bgwriter_lru_maxpages: 0 } });
+  t.after(() => server.stop());
+  const insertAndCrash = async (next) => {
+    for (let i = 0; i < 5; i++) await sql(server.url, "INSERT INTO numbers VALUES (1)");
+    await server.kill();
+    undoUnsyncedWal(server.data);
+    await server.restart(next);
+    return Number(await sqlValue(server.url, "SELECT count(*) FROM numbers"));
+  };
+  await sql(server.url, "CREATE TABLE numbers (n int)");
+  assert.equal(await insertAndCrash({ fsync: "off" }), 5);
+  assert.equal(await insertAndCrash({}), 5);
+});
+
+test("a log truncated to its last sync", { skip }, async (t) => {
+  preload(t);
   const redis = await startRedis();
   t.after(() => redis.stop());
   const clients: Redis[] = [];

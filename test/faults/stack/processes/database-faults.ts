@@ -4,6 +4,7 @@ import type { Rng } from "../../../../sim/random.ts";
 import type { HeldRequest } from "../../../support/postgres-proxy.ts";
 import { hangTimeoutMs } from "../../../support/wait.ts";
 import type { Database } from "../../torture/databases.ts";
+import { undoUnsyncedWal } from "../../torture/disk/synced.ts";
 import type { Tally } from "../tally.ts";
 
 export type Injection = { readonly rng: Rng; readonly count: Tally["count"] };
@@ -27,11 +28,14 @@ export async function injectDatabaseFaults(databases: readonly Database[], injec
   }
 }
 
-/** SIGKILL of a whole server, which with Citus is the coordinator or a data node. Resolves when it accepts connections again. */
+/**
+ * SIGKILL or a power loss of a whole server, which with Citus is the coordinator or a data node. Resolves when it accepts connections again.
+ */
 export async function killDatabase(database: Database, downMs: number, { rng, count }: Injection): Promise<void> {
   const { name, server } = rng.pick(database.nodes);
   await server.kill();
   count(`fault: ${database.name} ${name} killed`);
+  if (rng.chance(0.5)) count(`fault: power loss of a database, with ${undoUnsyncedWal(server.data) > 0 ? "some" : "no"} unsynced WAL`);
   await sleep(downMs);
   await server.restart();
 }

@@ -1,13 +1,19 @@
-/* Loaded before Redis by LD_PRELOAD: after every sync of a log it notes beside the log's folder how long the log was then. A power
- * loss leaves at least that, and what is cut to it is the worst that a power loss can leave. A number of microseconds in the file
- * fsync-delay there makes every sync take so much longer. */
+/* Loaded by LD_PRELOAD before Redis and PostgreSQL. It records what was synced, so that a test can leave the least that a power loss can.
+ *
+ * Redis appends to its log, so after every sync the length of the log is noted beside the log's folder. A number of microseconds in the
+ * file fsync-delay there makes every sync take so much longer.
+ *
+ * PostgreSQL overwrites WAL segments of a fixed size. So before every write, the bytes that it replaces are appended to SEGMENT.undo, and
+ * a sync deletes that file. PostgreSQL holds one lock while it writes or syncs its WAL, so its processes do not race here. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 /* Writes the path of the folder above the log's folder, and a slash; 0 where it is no log. */
@@ -51,6 +57,39 @@ static void note(int fd, const char *above, const char *name) {
   close(out);
 }
 
+/* Writes the path of the undo file of a WAL segment, whose name has 24 characters; 0 for any other file. */
+static int undo_path(int fd, char *path) {
+  char link[64];
+  snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+  ssize_t length = readlink(link, path, 4000);
+  if (length < 32 || memcmp(path + length - 32, "/pg_wal/", 8) != 0) return 0;
+  strcpy(path + length, ".undo");
+  return 1;
+}
+
+/* A record has the offset and the length, of 8 bytes each, and the bytes. */
+static void keep_replaced(int fd, size_t count, off_t offset) {
+  char path[4096];
+  if (!undo_path(fd, path)) return;
+  char *old = calloc(1, count);
+  int out = open(path, O_WRONLY | O_CREAT | O_APPEND, 0600);
+  if (old == NULL || out < 0 || pread(fd, old, count, offset) < 0) abort();
+  int64_t head[2] = {offset, (int64_t)count};
+  struct iovec record[2] = {{head, sizeof head}, {old, count}};
+  if (writev(out, record, 2) != (ssize_t)(sizeof head + count)) abort();
+  close(out);
+  free(old);
+}
+
+ssize_t pwrite(int fd, const void *bytes, size_t count, off_t offset) {
+  static ssize_t (*real)(int, const void *, size_t, off_t);
+  if (real == NULL) real = dlsym(RTLD_NEXT, "pwrite");
+  keep_replaced(fd, count, offset);
+  return real(fd, bytes, count, offset);
+}
+
+ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t offset) { return pwrite(fd, bytes, count, offset); }
+
 static int synced(int fd, const char *call) {
   int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, call);
   char above[4096], name[4096];
@@ -58,6 +97,7 @@ static int synced(int fd, const char *call) {
   if (is_log) delay(above);
   int result = real(fd);
   if (is_log && result == 0) note(fd, above, name);
+  if (!is_log && result == 0 && undo_path(fd, name)) unlink(name);
   return result;
 }
 

@@ -1,6 +1,18 @@
-/** Simulates power loss and slow fsync. `synced.c` intercepts Redis's calls to the kernel. */
+/** Simulates power loss and slow fsync. `synced.c` intercepts the system calls of Redis and PostgreSQL. */
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -10,6 +22,8 @@ export function compileSynced(folder: string): string | null {
   const library = join(folder, "synced.so");
   try {
     execFileSync("cc", ["-shared", "-fPIC", "-O2", "-o", library, fileURLToPath(new URL("synced.c", import.meta.url)), "-ldl"]);
+    // Root runs PostgreSQL as another user.
+    for (const path of [folder, library]) chmodSync(path, 0o755);
     return library;
   } catch {
     return null;
@@ -36,6 +50,28 @@ export function truncateToSynced(redisFolder: string): number {
   if (!Number.isSafeInteger(synced) || synced > size) throw new Error(`${log} has ${size} bytes, and ${synced} were synced`);
   truncateSync(log, synced);
   return size - synced;
+}
+
+/** Undoes the writes to the WAL of a stopped PostgreSQL that no sync has followed. @returns their number */
+export function undoUnsyncedWal(data: string): number {
+  const folder = join(data, "pg_wal");
+  let undone = 0;
+  for (const name of readdirSync(folder).filter((each) => each.endsWith(".undo"))) {
+    const records = readFileSync(join(folder, name));
+    const writes: { readonly offset: number; readonly old: Buffer }[] = [];
+    // The write of a record that was cut short never began.
+    for (let at = 16, length = 0; at <= records.length; at += length + 16) {
+      length = Number(records.readBigInt64LE(at - 8));
+      if (at + length <= records.length)
+        writes.push({ offset: Number(records.readBigInt64LE(at - 16)), old: records.subarray(at, at + length) });
+    }
+    const segment = openSync(join(folder, name.slice(0, -".undo".length)), "r+");
+    for (const { offset, old } of writes.toReversed()) writeSync(segment, old, 0, old.length, offset);
+    closeSync(segment);
+    rmSync(join(folder, name));
+    undone += writes.length;
+  }
+  return undone;
 }
 
 /** 0: as fast as it is. */

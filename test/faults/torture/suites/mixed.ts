@@ -1,8 +1,10 @@
 /** Random crashes, pauses, partitions, lossy links, clock skew and voter changes. At most a minority fails for good. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { fixedLimits } from "../../../../protocol/limits.ts";
 import { eventually } from "../../../support/wait.ts";
 import { type Run, restOfFiveMsMax, type TortureCase } from "../case.ts";
-import { down, killedFor, paused, readyAgain, some, split } from "../faults.ts";
+import { lacksCompiler } from "../disk/synced.ts";
+import { down, killedFor, paused, powerLoss, readyAgain, some, split, storeDown } from "../faults.ts";
 import { watchGrowth } from "../growth.ts";
 import { requestVote, untilVotes } from "../members.ts";
 
@@ -23,11 +25,20 @@ export const cases: readonly TortureCase[] = [
     restMsMax: 400,
     inject: soak,
   },
+  {
+    name: "soak-postgres",
+    what: "the same on PostgreSQL, with power losses and a full change stream: memory, table sizes and commit latency level off",
+    seconds: 3_600,
+    restMsMax: 400,
+    store: "postgres",
+    needs: lacksCompiler,
+    inject: async (run) => void (await Promise.all([soak(run), fillChanges(run)])),
+  },
 ];
 
 const minuteMs = 60_000;
 const hourMs = 3_600_000;
-const kinds = { server: 4, redis: 3, pause: 3, pauseAll: 1, partition: 3, faultProfile: 3, clock: 2, voters: 2, everything: 1 } as const;
+const kinds = { server: 4, store: 3, pause: 3, pauseAll: 1, partition: 3, faultProfile: 3, clock: 2, voters: 2, everything: 1 } as const;
 
 async function mix(run: Run): Promise<void> {
   for (;;) {
@@ -47,10 +58,27 @@ async function soak(run: Run): Promise<void> {
   try {
     while (performance.now() < run.endMs) {
       await sleep(Math.max(0, Math.min(minuteMs, run.endMs - performance.now())));
-      await one(run, run.cluster.datacenters.slice(1));
+      const others = run.cluster.datacenters.slice(1);
+      if (run.cluster.stores.kindOf(1) === "postgres" && run.rng.chance(0.25))
+        await powerLoss(run, some(run, run.rng.between(1, 2), others));
+      else await one(run, others);
     }
   } finally {
     await growth.stop();
+  }
+}
+
+/** Writes enough to fill the change stream within the first fifth of the run. Its table can level off only once it is trimmed. */
+async function fillChanges({ cluster, endMs, prefix }: Run): Promise<void> {
+  const body = "x".repeat(128 * 1024);
+  const everyMs = (endMs - performance.now()) / 5 / (fixedLimits.changesBytesKept / body.length);
+  for (let nextMs = performance.now(); nextMs < endMs; nextMs = Math.max(nextMs + everyMs, performance.now())) {
+    await sleep(Math.max(0, nextMs - performance.now()));
+    // It is no part of the history, and may fail during a fault.
+    await cluster
+      .api(1)
+      .request("PUT", `/v1/kv/filler/${prefix}`, { body })
+      .catch(() => undefined);
   }
 }
 
@@ -64,8 +92,8 @@ async function one(run: Run, among = run.cluster.datacenters): Promise<void> {
     case "server":
       await down(run, "server killed", at, ms, "server");
       break;
-    case "redis":
-      await down(run, "Redis killed", at, ms, "redis");
+    case "store":
+      await storeDown(run, at, ms);
       break;
     case "pause":
       await paused(run, "server paused", at, ms, "server");

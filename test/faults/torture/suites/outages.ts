@@ -3,14 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Run, TortureCase } from "../case.ts";
 import { serversOf } from "../cluster.ts";
 import { lacksCompiler } from "../disk/synced.ts";
-import { down, paused, powerLoss, readyAgain } from "../faults.ts";
+import { down, paused, powerLoss, readyAgain, storeDown } from "../faults.ts";
 import { countersAt } from "../scrape.ts";
 
 const downMsMax = 1_500;
 /** Some pauses outlast the request timeout of 2 s. */
 const pauseMs = [500, 3_000] as const;
 const restMs = [300, 1_000] as const;
-const weights = { server: 3, redis: 2, powerOfOne: 2, powerOfAll: 1, pause: 2 };
+const weights = { server: 3, store: 2, powerOfOne: 2, powerOfAll: 1, pause: 2 };
 type Kind = keyof typeof weights;
 /** What shows that a server has work: the name of a count, and the samples on `/metrics` that add up to it. */
 const work = {
@@ -27,6 +27,7 @@ export const cases: readonly TortureCase[] = [
     what: "the same with two servers a datacenter: often only one of them is killed or paused",
     servers: 2,
   },
+  { ...both, name: "outages-postgres", what: "the same with one server and a PostgreSQL in each datacenter", store: "postgres" },
 ];
 
 async function mix(run: Run): Promise<void> {
@@ -59,8 +60,8 @@ async function cause(run: Run, kind: Kind, datacenter: number): Promise<void> {
     case "pause":
       await paused(run, "one of two servers paused", [datacenter], rng.between(...pauseMs), one);
       return readyAgain(run, [datacenter]);
-    case "redis":
-      return down(run, "Redis killed", [datacenter], downMs, "redis");
+    case "store":
+      return storeDown(run, [datacenter], downMs);
     case "powerOfOne":
       return powerLoss(run, [datacenter]);
     case "powerOfAll":
