@@ -3,7 +3,7 @@
  *   --no-build     does not build dist/
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
  *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni, Helm, Compose, Consul, OpenTofu,
- *                  Traefik, and with apt-get Chromium, nginx and Apache
+ *                  Traefik, actionlint, and with apt-get Chromium, nginx and Apache
  */
 import { constants } from "node:os";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { distIsCurrent } from "./build.mjs";
 import { readOptions } from "./options.mjs";
 import { installPrograms } from "./setup/install-programs.mjs";
 import { installPackages } from "./setup/packages.mjs";
-import { compose, consulClients, helm, patroni, pgBouncer, postgres, redis, temporal } from "./setup/programs.mjs";
+import { actionlint, compose, consulClients, helm, patroni, pgBouncer, postgres, redis, temporal } from "./setup/programs.mjs";
 import { createProgress } from "./setup/progress.mjs";
 import { messageOf, root, run } from "./setup/run.mjs";
 import { installTestTools } from "./setup/test-tools.mjs";
@@ -24,7 +24,7 @@ import { isNodeTooOld, nodeWanted } from "./tools.mjs";
  */
 
 /** The tests that need one of these are skipped without it. */
-const optionalPrograms = [pgBouncer, patroni, helm, compose, ...consulClients];
+const optionalPrograms = [pgBouncer, patroni, helm, compose, actionlint, ...consulClients];
 
 /**
  * Sets up, with progress on standard error. If something cannot be had, it prints one message and ends the process.

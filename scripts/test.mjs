@@ -10,7 +10,7 @@ import { setup } from "./setup.mjs";
 import { needsPostgres, planStages, selectFiles } from "./test/plan.mjs";
 import { endGroupsOnSignals, runGroup } from "./test/process-group.mjs";
 import { runStage } from "./test/stage.mjs";
-import { findCompose, findConsulClient, findHelm, findPatroni, findPgBouncer, findPyConsul } from "./tools.mjs";
+import { findActionlint, findCompose, findConsulClient, findHelm, findPatroni, findPgBouncer, findPyConsul } from "./tools.mjs";
 
 /** @param {string} name */
 const bin = (name) => join(root, "node_modules", ".bin", name);
@@ -58,6 +58,7 @@ const missingPrograms = () =>
     pgbouncer: findPgBouncer(),
     patroni: findPatroni(),
     helm: findHelm(),
+    actionlint: findActionlint(),
     "docker-compose": findCompose(),
     "py-consul": findPyConsul(),
     consul: findConsulClient("consul"),

@@ -170,6 +170,10 @@ export function findHelm() {
   return helmCandidates().find((path) => isHelmSupported(outputOf(path, "version") ?? "")) ?? null;
 }
 
+export function findActionlint() {
+  return onPath("actionlint") ?? onPath("actionlint", cacheBin());
+}
+
 /** Every standalone Docker Compose on PATH and in the cache, in the order of preference. */
 export function composeCandidates() {
   return [onPath("docker-compose"), onPath("docker-compose", cacheBin())].filter((path) => path !== null);

@@ -22,6 +22,7 @@ export function findCondaManager() {
  * @param {import("./run.mjs").Job} job
  * @param {string} manager
  * @param {readonly import("./programs.mjs").Program[]} programs
+ * @returns {Promise<string>} the environment's folder of programs
  */
 export async function installFromConda(job, manager, programs) {
   const cache = programs[0]?.cache?.();
@@ -40,6 +41,7 @@ export async function installFromConda(job, manager, programs) {
     throw error;
   }
   for (const { path } of installed) publishLink(path, cache);
+  return join(prefixIn(folder), "bin");
 }
 
 /**

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import {
   composeCandidates,
+  findActionlint,
   findConsulClient,
   findPatroni,
   findPgBouncer,
@@ -76,7 +77,7 @@ export const redis = {
 };
 
 /** The major version that the set-up installs. A data directory opens only with the version that created it. */
-const postgresMajor = 18;
+export const postgresMajor = 18;
 
 /**
  * The PostgreSQL project publishes no binaries.
@@ -197,6 +198,23 @@ function consulClient(title, file, conda, version) {
     conda: `${conda}=${version}`,
   };
 }
+
+/**
+ * Only tests need it. They check the workflows of .github/.
+ *
+ * @type {Program}
+ */
+export const actionlint = {
+  title: "actionlint",
+  files: ["actionlint"],
+  wanted: "any version",
+  how: "Install actionlint on PATH: https://github.com/rhysd/actionlint",
+  candidates: () => [findActionlint()].filter((path) => path !== null),
+  isSupported: () => true,
+  archive: null,
+  conda: "actionlint=1.7",
+  brew: "actionlint",
+};
 
 const temporalVersion = "1.5.1";
 /** The SHA-256 of each archive is that of the release's checksums.txt. */

@@ -26,6 +26,8 @@ export type TestClusterOptions = {
   readonly learners?: number;
   readonly noRestart?: boolean;
   readonly tls?: boolean;
+  /** As for `epoxy dev --store`. */
+  readonly store?: string;
   /** Regions to emulate, as for `epoxy dev --wan`. */
   readonly wan?: string;
   /** A folder that an earlier start used; default: a fresh one. */
@@ -76,6 +78,7 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
   const args = ["dev", "--json", "--datacenters", `${datacenters}`, "--servers", `${servers}`, "--port", `${port}`, "--data", folder];
   if (options.noRestart === true) args.push("--no-restart");
   if (options.tls === true) args.push("--tls");
+  if (options.store !== undefined) args.push("--store", options.store);
   if (options.wan !== undefined) args.push("--wan", options.wan);
   if (options.learners !== undefined) args.push("--learners", `${options.learners}`);
   const startMs = performance.now();

@@ -1,5 +1,6 @@
 /**
- * `npm run test:upgrade [-- COMMIT]`: a rolling upgrade of a real earlier build, by default the first release. Every process is restarted
+ * `npm run test:upgrade [-- COMMIT [STORE]]`: a rolling upgrade of a real earlier build, by default the first release on Redis.
+ * Every process is restarted
  * from this build, back from the earlier one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
  * programs with the earlier client library and with this one read and write: no request may fail, and no acknowledged write may be lost.
  */
@@ -22,14 +23,14 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
 const keysEach = 5;
 
-const [commit = "45021fa"] = process.argv.slice(2);
+const [commit = "45021fa", store] = process.argv.slice(2);
 const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
 const place = join(folder, "installed");
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
   install(earlier);
-  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data") });
+  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data"), store });
   const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
   for (const [name, from] of [
     ["this build", root],

@@ -38,9 +38,14 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 }
 try {
   for (let seed = from; seed < from + count && !isStopped; seed++) {
+    const undecidedBefore = undecided();
     const violations = cluster === null ? await simulate(seed) : await runOnProcesses(cluster, seed, tally.count);
+    if (undecided() > undecidedBefore) tally.count("runs with an undecided history");
     for (const violation of violations) console.log(`seed ${seed}: ${violation}`);
-    if (violations.length > 0) failed++;
+    if (violations.length > 0) {
+      failed++;
+      console.log(`To repeat it: npm run faults -- stack --seeds 1 --from ${seed}${sameOptions()}`);
+    }
     if (++runs % (cluster === null ? 50 : 1) === 0) console.log(summary());
     // The actors of a failed run may still be running.
     if (cluster !== null && failed > 0) break;
@@ -76,6 +81,15 @@ async function simulate(seed: number): Promise<string[]> {
   for (const name of reachedInRun(coverage.counts())) tally.count(`runs with ${name}`);
   if (values.trace) console.log(trace.about([], Number.POSITIVE_INFINITY).join("\n"));
   return violation === null ? [] : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];
+}
+
+function undecided(): number {
+  return tally.of("history: unknown") + tally.of("consul history: unknown");
+}
+
+function sameOptions(): string {
+  const given = Object.entries(values).filter(([name, value]) => name !== "seeds" && name !== "from" && value);
+  return given.map(([name, value]) => ` --${name}${value === true ? "" : ` ${value}`}`).join("");
 }
 
 function summary(): string {

@@ -1,0 +1,65 @@
+/** The table of a release claims no more than was run. */
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { textOf } from "../support/doc-blocks.ts";
+import { readResults, record, withOutput } from "./results.ts";
+import { steps } from "./steps.ts";
+import { tableOf, verdictOf, withTable } from "./table.ts";
+
+const nothing = { runs: 0, undecided: 0, skipped: 0, seconds: 0 };
+const after = (before, output, more = {}) => withOutput(before, { command: "it", runs: 1, isPassed: true, seconds: 1, output, ...more });
+
+test("a suite has passed only if it ran, succeeded and skipped nothing that it is for", () => {
+  const results = [
+    undefined,
+    { lacks: "Citus" },
+    after(nothing, "", { isPassed: false }),
+    after(nothing, "3 passed, 0 failed, 2 skipped\n"),
+    after(nothing, "# pass 1\n# skipped 3\n"),
+    after(nothing, "3 passed, 0 failed, 0 skipped\n"),
+  ];
+  assert.deepEqual(
+    results.map((result) => verdictOf({ command: "it" }, result)),
+    [
+      "**not run**",
+      "**not run:** the machine lacks Citus",
+      "**failed:** `it`",
+      "**incomplete:** 2 skipped",
+      "**incomplete:** 3 skipped",
+      "passed",
+    ],
+  );
+});
+
+test("the batches of a campaign add up, and undecided histories are counted apart", () => {
+  const first = after(nothing, "the linearizability check was undecided for 2 seeds; every other", { runs: 50 });
+  const second = after(first, "        1  runs with an undecided history\n", { runs: 50 });
+  assert.equal(verdictOf({ runs: 100 }, first), "**incomplete:** 50 of 100 runs without a violation, 2 of them with an undecided history");
+  assert.equal(verdictOf({ runs: 100 }, second), "passed: 100 runs, 3 of them with an undecided history");
+});
+
+test("results of other code are discarded", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, "results.json");
+  for (const name of ["a", "b"]) record(file, "old", name, nothing);
+  assert.deepEqual(Object.keys(readResults(file, "old").steps), ["a", "b"]);
+  assert.deepEqual(readResults(file, "new").steps, {});
+});
+
+test("a third of the runs on real processes have two servers, with every mix of stores", () => {
+  const { runs, batch, commandOf } = steps.find(({ name }) => name === "processes");
+  const withTwo = Array.from({ length: runs / batch }, (_, nth) => commandOf(0, batch, nth)).filter((each) => each.includes("--servers 2"));
+  assert.deepEqual([withTwo.length * batch, new Set(withTwo).size], [34, 4]);
+});
+
+test("every step is a script of package.json, and docs/testing.md has the recorded results", () => {
+  const { scripts } = JSON.parse(textOf("package.json"));
+  for (const step of steps) assert.ok((step.command ?? step.commandOf(1, 1, 0)).split(" ")[2] in scripts, step.name);
+  const results = JSON.parse(readFileSync(new URL("results.json", import.meta.url), "utf8"));
+  const page = textOf("docs/testing.md");
+  assert.ok(withTable(page, tableOf(steps, results)) === page, "run: npm run test:release -- --minutes 0 --save");
+});

@@ -1,0 +1,139 @@
+/** What a release is tested with besides `.ci/run`. */
+import { spawnSync } from "node:child_process";
+import { findCondaManager } from "../../scripts/setup/conda.mjs";
+import { postgresMajor } from "../../scripts/setup/programs.mjs";
+import { findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
+import { systemPath } from "../deploy/node/programs.ts";
+import { lacksCompiler } from "../faults/torture/disk/synced.ts";
+import { hasCitus } from "../support/citus.ts";
+
+type Common = {
+  readonly name: string;
+  readonly what: string;
+  /** What this machine lacks for it, or null. */
+  readonly lacks?: () => string | null;
+};
+/** One command. `maySkip`: it counts as passed although some of its tests were skipped. */
+export type Suite = Common & { readonly command: string; readonly maySkip?: boolean };
+/** Many runs with consecutive seeds. They are made in batches, which add up over several calls. */
+export type Campaign = Common & {
+  readonly runs: number;
+  readonly batch: number;
+  /** @param nth how many batches came before */
+  commandOf(from: number, count: number, nth: number): string;
+};
+export type Step = Suite | Campaign;
+
+const programs =
+  (...names: string[]) =>
+  () =>
+    names.filter((name) => onPath(name) === null && onPath(name, systemPath) === null).join(", ") || null;
+const asRoot = (lacks: () => string | null) => () => (isRoot() ? lacks() : "root");
+const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
+const containers = ["buildah", "containerd", "runc", "iptables", "conntrack", "ip"];
+
+function upgrade(commit: string, store?: string): Suite {
+  const isKnown = () => spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0;
+  return {
+    name: ["upgrade", commit, store].filter(Boolean).join("-"),
+    what: `A rolling upgrade from ${commit} under load, and back, on ${store === undefined ? "Redis" : "PostgreSQL"}`,
+    command: `npm run test:upgrade -- ${commit} ${store ?? ""}`.trim(),
+    lacks: () => (isKnown() ? (store === undefined ? null : postgres()) : "the git history"),
+  };
+}
+
+/** Every third batch has two servers in each datacenter. The four mixes of stores take turns, so each gets both numbers of servers. */
+function onProcesses(from: number, count: number, nth: number): string {
+  const mixes = [
+    "redis,redis,redis",
+    "postgres,postgres,postgres",
+    "redis,postgres,redis",
+    `postgres,${hasCitus() ? "citus" : "postgres"},redis`,
+  ];
+  const options = `--stores ${mixes[nth % mixes.length]} --servers ${nth % 3 === 1 ? 2 : 1}`;
+  return `npm run faults -- stack --processes ${options} --seeds ${count} --from ${from}`;
+}
+
+export const steps: readonly Step[] = [
+  { name: "install", what: "A fresh clone with an empty cache, and the packages from tarballs and git", command: "npm run test:install" },
+  upgrade("45021fa"),
+  upgrade("c018463"),
+  upgrade("35da3269"),
+  upgrade("35da3269", "postgres"),
+  {
+    name: "guides",
+    what: "The operating guides, on containers with systemd",
+    command: "npm run test:guide",
+    lacks: asRoot(programs("debootstrap", "systemd-nspawn", "ip")),
+  },
+  { name: "chart", what: "The Helm chart and its guide, on a kubelet", command: "npm run test:deploy", lacks: programs(...containers) },
+  { name: "compose", what: "The compose guide, on Docker engines", command: "npm run test:compose", lacks: programs(...containers) },
+  { name: "generators", what: "Clients from four OpenAPI generators", command: "npm run test:generators" },
+  {
+    name: "consul-tools",
+    what: "The Consul CLI, OpenTofu, Traefik and py-consul, on gateways",
+    command: "npm run test:slow -- consul/tools",
+  },
+  {
+    name: "patroni",
+    what: "Patroni's failover between datacenters, on gateways",
+    command: "npm run test:patroni",
+    lacks: () => (findPatroni() === null ? "Patroni" : postgres()),
+  },
+  ...[22, 24].map((major) => ({
+    name: `node-${major}`,
+    what: `\`npm test\` on Node ${major}`,
+    command: `npm run test:node -- ${major}`,
+    maySkip: true,
+  })),
+  ...[postgresMajorMin, postgresMajor].map((major) => ({
+    name: `postgres-${major}`,
+    what: `The tests of the store on PostgreSQL ${major}`,
+    command: `npm run test:postgres -- ${major}`,
+    // Those of Citus.
+    maySkip: true,
+    lacks: () => ((findPostgres(major) ?? findCondaManager()) === null ? `PostgreSQL ${major}` : null),
+  })),
+  {
+    name: "citus",
+    what: "The store's contract and faults on Citus",
+    command: "npm run test:slow -- postgres/citus",
+    lacks: () => (hasCitus() ? null : "Citus"),
+  },
+  { name: "mutants", what: "Every planted bug is caught", command: "npm run mutants" },
+  { name: "explorer", what: "Every order of events, within small bounds", command: "npm run explore" },
+  {
+    name: "simulator",
+    what: "Simulated clusters under random faults",
+    runs: 5_000,
+    batch: 50,
+    commandOf: (from, count) => `npm run sim -- --seeds ${count} --from ${from}`,
+  },
+  {
+    name: "client",
+    what: "The client's promises under faults, in the simulator",
+    runs: 2_000,
+    batch: 20,
+    commandOf: (from, count) => `npm run faults -- stack --seeds ${count} --from ${from}`,
+  },
+  {
+    name: "processes",
+    what: "The same on real processes and mixed stores, a third with two servers per datacenter",
+    runs: 100,
+    batch: 2,
+    commandOf: onProcesses,
+    lacks: () => postgres() ?? lacksCompiler(),
+  },
+  {
+    name: "power-loss",
+    what: "Kills and power losses of one datacenter and of all, on Redis and on PostgreSQL",
+    command: "npm run faults -- torture --case outages --case outages-postgres",
+    lacks: () => postgres() ?? lacksCompiler(),
+  },
+  {
+    name: "soak",
+    what: "An hour of load and faults on PostgreSQL, in which table sizes and commit latency level off",
+    command: "npm run faults -- torture --case soak-postgres",
+    lacks: () => postgres() ?? lacksCompiler(),
+  },
+];
