@@ -85,8 +85,8 @@ async function startEngine(shell: Shell, name: MachineName, images: Images): Pro
   const referenceOf = (repository: string) => `$(grep -om1 '${repository}:[0-9.]*' ${quote(`${checkout}/deploy/compose/production.yaml`)})`;
   const tags = [
     [images.epoxy, "epoxy:laptop"],
-    [images.epoxy, "registry.example.com/epoxy:0.2.0"],
-    [images.epoxyNext, "registry.example.com/epoxy:0.3.0"],
+    [images.epoxy, "registry.example.com/epoxy:0.3.0"],
+    [images.epoxyNext, "registry.example.com/epoxy:0.4.0"],
     [images.valkey, referenceOf("valkey/valkey")],
     [images.temporal, referenceOf("temporalio/temporal")],
   ];

@@ -28,8 +28,8 @@ export async function prepareRegions(node: KubeNode): Promise<void> {
   const chartImages = await output(node, "helm template deploy/helm/epoxy --values -", { input: JSON.stringify(minimalValues) });
   const inChart = (name: string) => `${new RegExp(`image: "(docker\\.io/\\w+/${name}:.*)"`).exec(chartImages)?.[1]}`;
   const names = [
-    [references.epoxy, "registry.example.com/epoxy:0.2.0"],
-    [references.epoxyNext, "registry.example.com/epoxy:0.3.0"],
+    [references.epoxy, "registry.example.com/epoxy:0.3.0"],
+    [references.epoxyNext, "registry.example.com/epoxy:0.4.0"],
     [references.valkey, inChart("valkey")],
     [references.temporal, inChart("temporal")],
   ];
