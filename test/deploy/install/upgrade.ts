@@ -9,11 +9,12 @@ import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
+import { findRedis, findTemporal } from "../../../scripts/tools.mjs";
 import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
@@ -30,7 +31,7 @@ let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
   install(earlier);
-  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data"), store });
+  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data"), store, env: withRedisOnPath() });
   const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
   for (const [name, from] of [
     ["this build", root],
@@ -56,6 +57,12 @@ try {
 } finally {
   await cluster?.end();
   rmSync(folder, { recursive: true, force: true });
+}
+
+/** The first releases look only for `redis-server` on PATH, while the set-up may have put Valkey into its cache. */
+function withRedisOnPath(): Record<string, string> {
+  symlinkSync(findRedis(), join(folder, "redis-server"));
+  return { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
 }
 
 /** A checkout of the commit with its build. It is kept for the next time. */
