@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
 import { startPostgres } from "../../support/postgres.ts";
-import { sql, sqlValue } from "../../support/postgres-admin.ts";
+import { alterSystem, sql, sqlValue } from "../../support/postgres-admin.ts";
 import { startRedis } from "../../support/redis.ts";
 import { compileSynced, lacksCompiler, slowSync, truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
 
@@ -27,16 +27,18 @@ test("a WAL without its unsynced writes keeps every commit, unless fsync is off"
   // With fsync off, no table page may reach its file before the kill.
   const server = await startPostgres({ settings: { autovacuum: "off", bgwriter_lru_maxpages: 0 } });
   t.after(() => server.stop());
-  const insertAndCrash = async (next) => {
+  const insertAndCrash = async () => {
     for (let i = 0; i < 5; i++) await sql(server.url, "INSERT INTO numbers VALUES (1)");
     await server.kill();
     undoUnsyncedWal(server.data);
-    await server.restart(next);
+    await server.restart();
     return Number(await sqlValue(server.url, "SELECT count(*) FROM numbers"));
   };
   await sql(server.url, "CREATE TABLE numbers (n int)");
-  assert.equal(await insertAndCrash({ fsync: "off" }), 5);
-  assert.equal(await insertAndCrash({}), 5);
+  assert.equal(await insertAndCrash(), 5);
+  // Not from the start, since the checkpoint that ends the recovery must survive.
+  await alterSystem(server, "fsync", "off");
+  assert.equal(await insertAndCrash(), 5);
 });
 
 test("a log truncated to its last sync", { skip }, async (t) => {
