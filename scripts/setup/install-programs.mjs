@@ -106,7 +106,7 @@ async function fromConda(job, searches) {
     return;
   }
   const programs = searches.map(({ program }) => program);
-  if (programs.length > 0) await attempt(job, searches, "conda-forge", () => installFromConda(job, manager, programs));
+  if (programs.length > 0) await attempt(job, searches, "conda-forge", async () => void (await installFromConda(job, manager, programs)));
   // The channel may have only some of them for this platform.
   if (programs.length > 1) for (const search of searches) if (search.path === null) await fromConda(job, [search]);
 }
