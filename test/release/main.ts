@@ -14,7 +14,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readOptions } from "../../scripts/options.mjs";
 import { repository } from "../support/doc-blocks.ts";
-import { codeId, type Result, readResults, record, withOutput } from "./results.ts";
+import { codeId, currentResults, type Result, record, withOutput } from "./results.ts";
 import { type Step, steps } from "./steps.ts";
 import { tableOf, verdictOf, withTable } from "./table.ts";
 
@@ -34,42 +34,47 @@ if (options.again && options.step.length === 0) refuse("--again needs --step");
 const NOTHING: Result = { runs: 0, undecided: 0, skipped: 0, seconds: 0 };
 /** The counts are at the end of a command's output. */
 const TAIL_CHARACTERS = 200_000;
-const code = codeId();
 let endMs = performance.now() + 60_000 * Number(options.minutes);
 let isInterrupted = false;
 // The terminal sends Ctrl-C to the command too, which cleans up and ends.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => ([endMs, isInterrupted] = [0, true]));
 
 const chosen = steps.filter(({ name }) => options.step.length === 0 || options.step.includes(name));
-if (options.again) for (const { name } of chosen) record(options.results, code, name, undefined);
+if (options.again) for (const { name } of chosen) record(options.results, name, undefined);
 for (const step of chosen) await runStep(step);
 
-const results = readResults(options.results, code);
+const results = currentResults(options.results, steps);
 const table = tableOf(steps, results);
 const page = join(repository, "docs", "testing.md");
-if (options.save) writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
-console.log(`\nThe results for the code ${code}:\n\n${table}`);
-const verdicts = chosen.map((step) => verdictOf(step, results.steps[step.name]));
+if (options.save) {
+  for (const name of names) record(options.results, name, results[name]);
+  writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
+}
+console.log(`\n${table}`);
+const verdicts = chosen.map((step) => verdictOf(step, results[step.name]));
 process.exitCode = verdicts.some((each) => each.startsWith("**failed")) ? 1 : verdicts.every((each) => each.startsWith("passed")) ? 0 : 3;
 
 async function runStep(step: Step): Promise<void> {
-  const stored = readResults(options.results, code).steps[step.name];
+  if (performance.now() >= endMs) return;
+  const code = codeId(step.program);
+  const stored = currentResults(options.results, [step])[step.name];
   // A suite that skipped tests runs again, since the machine may have their programs by now.
   const isKept = stored !== undefined && !("lacks" in stored) && ("runs" in step || !verdictOf(step, stored).startsWith("**incomplete"));
   let result = isKept ? stored : NOTHING;
   const { runs = 1, batch = 1 } = "runs" in step ? step : {};
   while (result.runs < runs && result.failed === undefined && performance.now() < endMs) {
     const lacks = step.lacks?.() ?? null;
-    if (lacks !== null) return result.runs === 0 ? record(options.results, code, step.name, { lacks }) : undefined;
+    if (lacks !== null) return result.runs === 0 ? record(options.results, step.name, { code, lacks }) : undefined;
     const count = Math.min(batch, runs - result.runs);
     const command = "runs" in step ? step.commandOf(Number(options.from) + result.runs, count, result.runs / batch) : step.command;
     console.log(`\n▶ ${step.name}: ${command}`);
     const ran = await run(command);
     // An interrupted campaign exits with 0 before its last seed.
     if (isInterrupted) return;
-    if (codeId() !== code) refuse("The code has changed during this step, so its result is not recorded. Run the command again.");
+    if (codeId(step.program) !== code)
+      refuse("The code has changed during this step, so its result is not recorded. Run the command again.");
     result = withOutput(result, { ...ran, command, runs: count });
-    record(options.results, code, step.name, result);
+    record(options.results, step.name, { code, ...result });
     if (!ran.isPassed) console.log(`✖ ${step.name} failed. To repeat it: ${command}`);
   }
 }

@@ -1,11 +1,11 @@
 /** The table of a release claims no more than was run. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { textOf } from "../support/doc-blocks.ts";
-import { readResults, record, withOutput } from "./results.ts";
+import { repository, textOf } from "../support/doc-blocks.ts";
+import { codeId, currentResults, readResults, record, withOutput } from "./results.ts";
 import { steps } from "./steps.ts";
 import { tableOf, verdictOf, withTable } from "./table.ts";
 
@@ -45,9 +45,11 @@ test("results of other code are discarded", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const file = join(folder, "results.json");
-  for (const name of ["a", "b"]) record(file, "old", name, nothing);
-  assert.deepEqual(Object.keys(readResults(file, "old").steps), ["a", "b"]);
-  assert.deepEqual(readResults(file, "new").steps, {});
+  const program = "sim/main.ts";
+  const made = { old: "0", whole: codeId(), simulated: codeId(program), other: codeId("test/explore/main.ts") };
+  for (const [name, code] of Object.entries(made)) record(file, name, { code, ...nothing });
+  const steps = [{ name: "old" }, { name: "whole" }, { name: "simulated", program }, { name: "other", program }, { name: "new" }];
+  assert.deepEqual(Object.keys(currentResults(file, steps)), ["whole", "simulated"]);
 });
 
 test("a third of the runs on real processes have two servers, with every mix of stores", () => {
@@ -59,7 +61,7 @@ test("a third of the runs on real processes have two servers, with every mix of 
 test("every step is a script of package.json, and docs/testing.md has the recorded results", () => {
   const { scripts } = JSON.parse(textOf("package.json"));
   for (const step of steps) assert.ok((step.command ?? step.commandOf(1, 1, 0)).split(" ")[2] in scripts, step.name);
-  const results = JSON.parse(readFileSync(new URL("results.json", import.meta.url), "utf8"));
+  const results = readResults(join(repository, "test/release/results.json"));
   const page = textOf("docs/testing.md");
   assert.ok(withTable(page, tableOf(steps, results)) === page, "run: npm run test:release -- --minutes 0 --save");
 });

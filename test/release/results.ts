@@ -3,7 +3,9 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { buildSync } from "esbuild";
 import { repository } from "../support/doc-blocks.ts";
+import type { Step } from "./steps.ts";
 
 export type Result = {
   /** The runs without a violation, including those whose history the checker left undecided. A suite is one run. */
@@ -14,30 +16,48 @@ export type Result = {
   /** The command that failed. A failure stays until the code changes, or `--again` discards it. */
   readonly failed?: string;
 };
-/** `steps` has what the machine lacked for a step that could not run. */
-export type Results = { readonly code: string; readonly steps: Readonly<Record<string, Result | { readonly lacks: string }>> };
+/** A step that could not run has what the machine lacked. */
+export type Outcome = Result | { readonly lacks: string };
+/** By the name of the step. `code` is the `codeId` that it ran with. */
+export type Results = Readonly<Record<string, Outcome & { readonly code: string }>>;
 
 /** A change to these leaves the results valid. */
 const NOT_SHIPPED = ["test", "docs", "spec", "bench", "examples", ".github", ".ci", "*.md"];
 
-/** A hash of the files that are built or shipped, as they are in the working tree. */
-export function codeId(): string {
+/**
+ * A hash of the files that are built or shipped, as they are in the working tree.
+ * @param program limits it to the dependencies' versions and the files that this program imports
+ */
+export function codeId(program?: string): string {
   const words = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", ...NOT_SHIPPED.map((path) => `:!${path}`)];
+  const shipped = execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort();
+  const used = new Set(program === undefined ? shipped : ["npm-shrinkwrap.json", ...importsOf(program)]);
   const hash = createHash("sha256");
-  for (const name of execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort())
-    if (existsSync(join(repository, name))) hash.update(`${name}\0`).update(readFileSync(join(repository, name)));
+  for (const name of shipped)
+    if (used.has(name) && existsSync(join(repository, name))) hash.update(`${name}\0`).update(readFileSync(join(repository, name)));
   return hash.digest("hex").slice(0, 12);
 }
 
-export function readResults(file: string, code: string): Results {
-  const stored: Results | null = existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : null;
-  return stored?.code === code ? stored : { code, steps: {} };
+function importsOf(program: string): string[] {
+  const options = { bundle: true, packages: "external", platform: "node", format: "esm", write: false, metafile: true } as const;
+  return Object.keys(buildSync({ ...options, absWorkingDir: repository, entryPoints: [program] }).metafile.inputs);
+}
+
+export function readResults(file: string): Results {
+  return existsSync(file) ? JSON.parse(readFileSync(file, "utf8")) : {};
+}
+
+/** The results of these steps that were made with today's code. */
+export function currentResults(file: string, steps: readonly Pick<Step, "name" | "program">[]): Results {
+  const codes = new Map([...new Set(steps.map(({ program }) => program))].map((program) => [program, codeId(program)]));
+  const stored = readResults(file);
+  const current = steps.filter(({ name, program }) => stored[name]?.code === codes.get(program));
+  return Object.fromEntries(current.map(({ name }) => [name, stored[name]]));
 }
 
 /** Reads the file again first, because another call may be running other steps. Undefined removes the step's result. */
-export function record(file: string, code: string, name: string, result: Results["steps"][string] | undefined): void {
-  const { steps } = readResults(file, code);
-  writeFileSync(file, `${JSON.stringify({ code, steps: { ...steps, [name]: result } }, null, 2)}\n`);
+export function record(file: string, name: string, result: Results[string] | undefined): void {
+  writeFileSync(file, `${JSON.stringify({ ...readResults(file), [name]: result }, null, 2)}\n`);
 }
 
 /** Adds what one command has printed. */

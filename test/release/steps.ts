@@ -10,6 +10,8 @@ import { hasCitus } from "../support/citus.ts";
 type Common = {
   readonly name: string;
   readonly what: string;
+  /** The module that imports all the code that the step runs. Without it, any change to the shipped code discards the result. */
+  readonly program?: string;
   /** What this machine lacks for it, or null. */
   readonly lacks?: () => string | null;
 };
@@ -100,20 +102,22 @@ export const steps: readonly Step[] = [
     command: "npm run test:slow -- postgres/citus",
     lacks: () => (hasCitus() ? null : "Citus"),
   },
-  { name: "mutants", what: "Every planted bug is caught", command: "npm run mutants" },
-  { name: "explorer", what: "Every order of events, within small bounds", command: "npm run explore" },
+  { name: "mutants", what: "Every planted bug is caught", command: "npm run mutants -- --seconds 0" },
+  { name: "explorer", what: "Every order of events, within small bounds", command: "npm run explore", program: "test/explore/main.ts" },
   {
     name: "simulator",
     what: "Simulated clusters under random faults",
     runs: 5_000,
-    batch: 50,
+    batch: 250,
+    program: "sim/main.ts",
     commandOf: (from, count) => `npm run sim -- --seeds ${count} --from ${from}`,
   },
   {
     name: "client",
     what: "The client's promises under faults, in the simulator",
     runs: 2_000,
-    batch: 20,
+    batch: 100,
+    program: "test/faults/stack/sim/run.ts",
     commandOf: (from, count) => `npm run faults -- stack --seeds ${count} --from ${from}`,
   },
   {

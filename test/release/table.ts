@@ -1,12 +1,12 @@
 /** The table of a release. Only a step that ran in full is shown as passed. */
-import type { Results } from "./results.ts";
+import type { Outcome, Results } from "./results.ts";
 import type { Step } from "./steps.ts";
 
 export const HEADER = "| Step | What it tests | Result |";
 
 const number = (count: number) => count.toLocaleString("en-US");
 
-export function verdictOf(step: Step, result: Results["steps"][string] | undefined): string {
+export function verdictOf(step: Step, result: Outcome | undefined): string {
   if (result === undefined) return "**not run**";
   if ("lacks" in result) return `**not run:** the machine lacks ${result.lacks}`;
   if (result.failed !== undefined) return `**failed:** \`${result.failed}\``;
@@ -20,7 +20,7 @@ export function verdictOf(step: Step, result: Results["steps"][string] | undefin
 }
 
 export function tableOf(steps: readonly Step[], results: Results): string {
-  const rows = steps.map((step) => `| \`${step.name}\` | ${step.what} | ${verdictOf(step, results.steps[step.name])} |`);
+  const rows = steps.map((step) => `| \`${step.name}\` | ${step.what} | ${verdictOf(step, results[step.name])} |`);
   return [HEADER, "| --- | --- | --- |", ...rows].join("\n");
 }
 
