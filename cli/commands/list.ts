@@ -2,11 +2,11 @@ import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/types.ts";
-import { inJson } from "../../input/json-lines.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { drained, inBase64, json, line, note, showShort, showStored, table, write } from "../output.ts";
+import { createJsonList } from "../json-list.ts";
+import { drained, inBase64, json, line, note, showShort, showStored, table } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 const pageEntries = 1_000;
@@ -97,26 +97,19 @@ export async function* pagesOf(client: Client, query: ListOptions, limit = Numbe
   } while (cursor !== null && left > 0);
 }
 
-/**
- * Prints one JSON document for all pages, in the form of a page of the API. It is written page by page, because all pages may not fit into
- * memory. With `--max-age`, `read` is "local" only if every page was.
- */
+/** Prints all pages in the form of one page of the API. With `--max-age`, `read` is "local" only if every page was. */
 async function printJson(pages: AsyncIterable<Page>): Promise<void> {
-  let before = '{"entries":[';
+  const output = createJsonList("entries");
   let cursor: string | null = null;
   let folders: WireBytes[] | undefined;
   let read: Served["read"];
   for await (const page of pages) {
-    const entries = page.entries.map((entry) => inJson(entry));
-    if (entries.length > 0) write(`${before}${entries.join(",")}`);
-    if (entries.length > 0) before = ",";
     if (page.folders !== undefined) folders = [...(folders ?? []), ...page.folders];
     cursor = page.cursor;
     if (read !== "linearizable") read = page.read;
-    await drained();
+    await output.add(page.entries);
   }
-  const end = `${folders === undefined ? "" : `"folders":${inJson(folders)},`}${JSON.stringify({ cursor, read }).slice(1)}`;
-  line(`${before === "," ? "" : before}],${end}`);
+  output.end({ folders, cursor, read });
 }
 
 async function printLines(pages: AsyncIterable<Page>, { keysOnly, base64 }: Options): Promise<void> {

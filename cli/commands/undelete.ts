@@ -1,11 +1,11 @@
 /** `epoxy undelete` and `epoxy list --deleted`. */
 import { toWire } from "../../epoxy-client/src/bytes.ts";
 import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore, type Selection } from "../../epoxy-client/src/undelete.ts";
-import { inJson } from "../../input/json-lines.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { drained, json, line, note, quote, showKey, showStored, table, write } from "../output.ts";
+import { createJsonList } from "../json-list.ts";
+import { drained, json, line, note, quote, showKey, showStored, table } from "../output.ts";
 import { timeOf } from "../time-option.ts";
 import { createWaitLine } from "../wait-line.ts";
 import { limitOf } from "./list.ts";
@@ -112,19 +112,6 @@ async function printKeys(keys: readonly DeletedKey[], options: Options): Promise
 function noteReach({ reachMs, unnamed }: End): void {
   if (unnamed > 0) note(`${unnamed} more deleted keys have no recorded value. Give a longer prefix to see their names.`);
   note(`This datacenter's change stream ${reachMs === null ? "has no changes yet" : `reaches back to ${isoOf(reachMs)}`}.`);
-}
-
-/** One JSON document whose list is written page by page, because all pages may not fit into memory. */
-function createJsonList(field: string) {
-  let before = `{"${field}":[`;
-  return {
-    async add(items: readonly object[]): Promise<undefined> {
-      if (items.length > 0) write(before + items.map((item) => inJson(item)).join(","));
-      if (items.length > 0) before = ",";
-      await drained();
-    },
-    end: (rest: object): void => line(`${before === "," ? "" : before}],${inJson(rest).slice(1)}`),
-  };
 }
 
 function isoOf(wallMs: number): string {
