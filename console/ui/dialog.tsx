@@ -4,6 +4,8 @@ import { useId, useLayoutEffect, useRef } from "preact/hooks";
 type Props = {
   readonly title: string;
   onClose(): void;
+  /** While work is in progress: replaces `onClose`, and the closing button says "Stop". */
+  readonly onStop?: (() => void) | false;
   /** Called for the submit button among `actions`, and for Enter in a field. */
   onSubmit?(): void;
   /** The buttons after the one that closes the dialog. */
@@ -14,7 +16,7 @@ type Props = {
 };
 
 /** A modal dialog that is open while it is rendered. The browser keeps the focus inside, and gives it back afterwards. */
-export function Dialog({ title, onClose, onSubmit, actions, closeLabel = "Cancel", isWide = false, children }: Props): JSX.Element {
+export function Dialog({ title, onClose, onStop, onSubmit, actions, closeLabel = "Cancel", isWide = false, children }: Props): JSX.Element {
   const element = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useLayoutEffect(() => {
@@ -22,18 +24,19 @@ export function Dialog({ title, onClose, onSubmit, actions, closeLabel = "Cancel
     dialog?.showModal();
     return () => dialog?.close();
   }, []);
+  const close = onStop || onClose;
   const submit = (event: Event): void => {
     event.preventDefault();
     onSubmit?.();
   };
   return (
-    <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={onClose}>
+    <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={close}>
       <form onSubmit={submit}>
         <h2 id={titleId}>{title}</h2>
         {children}
         <div class="actions">
-          <button type="button" onClick={onClose}>
-            {closeLabel}
+          <button type="button" onClick={close}>
+            {onStop ? "Stop" : closeLabel}
           </button>
           {actions}
         </div>

@@ -74,13 +74,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   );
   const stop = (): void => onDone(`Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`);
   return (
-    <Dialog
-      title={title}
-      closeLabel={isWriting ? "Stop" : "Cancel"}
-      onClose={isWriting ? stop : onClose}
-      onSubmit={() => canProceed && run(proceed)}
-      actions={submit}
-    >
+    <Dialog title={title} onClose={onClose} onStop={isWriting && stop} onSubmit={() => canProceed && run(proceed)} actions={submit}>
       <p>
         From <span class="bytes">{labelOf(from, 300)}</span>
       </p>

@@ -43,13 +43,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   );
   const stop = (): void => onDone(`Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`);
   return (
-    <Dialog
-      title="Delete a prefix"
-      closeLabel={isBusy ? "Stop" : "Cancel"}
-      onClose={isBusy ? stop : onClose}
-      onSubmit={() => isConfirmed && run(remove)}
-      actions={submit}
-    >
+    <Dialog title="Delete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => isConfirmed && run(remove)} actions={submit}>
       {count.error === null && (
         <Notice tone={count.data ? "warning" : "neutral"}>
           {count.data === undefined ? `Counting… ${plural(counted, "key")} so far` : <strong>{plural(count.data, "key")}</strong>} with the

@@ -66,8 +66,8 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
   return (
     <Dialog
       title="Import keys"
-      closeLabel={isBusy ? "Stop" : "Cancel"}
-      onClose={isBusy ? () => onDone(`Stopped after ${progress}. A request in flight may still write more.`) : onClose}
+      onClose={onClose}
+      onStop={isBusy && (() => onDone(`Stopped after ${progress}. A request in flight may still write more.`))}
       onSubmit={() => entries.length > 0 && run(write)}
       actions={submit}
     >

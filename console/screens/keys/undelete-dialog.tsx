@@ -36,13 +36,7 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
   );
   const stop = (): void => onDone(`Stopped after at least ${plural(progress, "key")}. A request in flight may still restore more.`);
   return (
-    <Dialog
-      title="Undelete a prefix"
-      closeLabel={isBusy ? "Stop" : "Cancel"}
-      onClose={isBusy ? stop : onClose}
-      onSubmit={() => run(undelete)}
-      actions={submit}
-    >
+    <Dialog title="Undelete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => run(undelete)} actions={submit}>
       <p>
         Restores the last values of the deleted keys with the prefix <span class="bytes">{labelOf(prefix)}</span>. No newer write is
         overwritten. A key stays deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.
