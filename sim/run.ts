@@ -254,11 +254,14 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   const voting = cluster.datacenters.filter(
     (datacenter) => !datacenter.lost && cluster.desired.wanted.get(datacenter.number)?.voter === true,
   );
-  await probeAll(world, voting, clients, plan);
+  // With f voters down, the slow path takes two round trips to the farthest peer. Over slow links, that exceeds the clients' timeout.
+  const timeoutMs = Math.max(plan.workload.timeoutMs, 3 * (load?.roundTripMs() ?? 0));
+  const prober = startClients({ world, datacenters: () => voting, history, workload: { ...plan.workload, clients: 0, timeoutMs } });
+  await probeAll(world, voting, prober, plan);
   const stopped = world.rng.fork("away").shuffle(voting).slice(0, thresholds(voting.length).f);
   for (const datacenter of stopped) for (const process of running(datacenter, "any")) process.kill("its datacenter is down");
   const left = voting.filter((datacenter) => !stopped.includes(datacenter));
-  await probeAll(world, left, clients, plan);
+  await probeAll(world, left, prober, plan);
   return lastBackup();
 }
 

@@ -48,6 +48,10 @@ test("progress is not checked while a machine is still suspended", async () => {
   assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
 });
 
+test("the final write has time for the slow path to the farthest voter, while four of nine are down", async () => {
+  assert.equal((await runSeed({ seed: 301_052 })).violation, null);
+});
+
 test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 --load`, async (t) => {
   const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
   assert.equal(code, 0, output);
