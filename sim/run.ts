@@ -128,7 +128,8 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
   if (world.violation === null) verifyVersions(world, history);
   const verdict = world.violation === null ? verifyHistory(history, observer.ledger, !plan.workload.purgesTombstones) : null;
   if (verdict?.kind === "violation") violate(world, "I14", verdict.reason);
-  if (verdict?.kind === "ok") verifyBoundedReads(observer.ledger, history, boundedReads, !plan.workload.purgesTombstones);
+  let undecided = verdict?.kind === "unknown" ? verdict.reason : null;
+  if (verdict?.kind === "ok") undecided = verifyBoundedReads(observer.ledger, history, boundedReads, !plan.workload.purgesTombstones);
   const { violation } = world;
   return {
     seed,
@@ -141,7 +142,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     events: schedule.count(),
     history,
     coverage: world.coverage.counts(),
-    undecided: verdict?.kind === "unknown" ? verdict.reason : null,
+    undecided,
   };
 }
 

@@ -13,9 +13,15 @@ import type { Ledger } from "./ledger.ts";
  *
  * @param history is linearizable by itself
  * @param versions as for `verifyHistory`
+ * @returns why the checker left the history undecided, or null
  */
-export function verifyBoundedReads(ledger: Ledger, history: readonly Operation[], reads: readonly BoundedRead[], versions: boolean): void {
-  if (reads.length === 0) return;
+export function verifyBoundedReads(
+  ledger: Ledger,
+  history: readonly Operation[],
+  reads: readonly BoundedRead[],
+  versions: boolean,
+): string | null {
+  if (reads.length === 0) return null;
   const { world } = ledger;
   const operations = [...history];
   for (const read of reads) {
@@ -25,14 +31,16 @@ export function verifyBoundedReads(ledger: Ledger, history: readonly Operation[]
       const least = leastVersion(history, key, startMs);
       if (version >= least) continue;
       const which = `the read at ${read.startMs} ms in datacenter ${read.datacenter} with maxAgeMs ${read.maxAgeMs}`;
-      return violate(world, "I25", `${which} has version ${version} of ${key}, which had reached ${least} before the bound`);
+      violate(world, "I25", `${which} has version ${version} of ${key}, which had reached ${least} before the bound`);
+      return null;
     }
     if (read.request.kind === "list" || counters.length === 0)
       operations.push({ ...read, number: operations.length, startMs, skipsCounters: read.isLocal });
   }
   const verdict = verifyHistory(operations, ledger, versions);
   if (verdict.kind === "violation") violate(world, "I25", verdict.reason);
-  else world.coverage.count("bounded read", verdict.kind === "ok" ? "history checked" : "history undecided");
+  if (verdict.kind === "ok") world.coverage.count("bounded read", "history checked");
+  return verdict.kind === "unknown" ? verdict.reason : null;
 }
 
 function statesOf({ request, response }: Pick<Operation, "request" | "response">): readonly (KeyState & { readonly key: Key })[] {
