@@ -31,8 +31,9 @@ export async function runStage({ processes, concurrency }, pattern) {
     const total = (name) => Number(new RegExp(`^# ${name} (\\d+)$`, "m").exec(report)?.[1] ?? 0);
     // A run can fail without a failed test, for example in a hook of a suite.
     const failed = Math.max(total("fail") + total("cancelled"), succeeded ? 0 : 1);
-    const unmatched = report.match(/# SKIP test name does not match pattern$/gm)?.length ?? 0;
-    return { passed: total("pass"), failed, skipped: Math.max(0, total("skipped") + total("todo") - unmatched) };
+    // The report's own total omits skipped suites.
+    const skipped = report.match(/^ *ok \d+ - .* # SKIP(?! test name does not match pattern$)/gm)?.length ?? 0;
+    return { passed: total("pass"), failed, skipped: skipped + total("todo") };
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
