@@ -17,7 +17,7 @@ test("a suite has passed only if it ran, succeeded and skipped nothing that it i
     undefined,
     { lacks: "Citus" },
     after(nothing, "", { isPassed: false }),
-    after(nothing, "3 passed, 0 failed, 2 skipped\n"),
+    after(nothing, "ℹ skipped 1\n3 passed, 0 failed, 2 skipped\n"),
     after(nothing, "# pass 1\n# skipped 3\n"),
     after(nothing, "3 passed, 0 failed, 0 skipped\n"),
   ];

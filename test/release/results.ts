@@ -22,14 +22,14 @@ export type Outcome = Result | { readonly lacks: string };
 export type Results = Readonly<Record<string, Outcome & { readonly code: string }>>;
 
 /** A change to these leaves the results valid. */
-const NOT_SHIPPED = ["test", "docs", "spec", "bench", "examples", ".github", ".ci", "*.md"];
+const NOT_SHIPPED = ["test", "docs", "spec", "bench", "examples", ".github", ".ci", "*.md", "scripts/test/"];
 
 /**
- * A hash of the files that are built or shipped, as they are in the working tree.
+ * A hash of the tracked files that are built or shipped, as they are in the working tree.
  * @param program limits it to the dependencies' versions and the files that this program imports
  */
 export function codeId(program?: string): string {
-  const words = ["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", ...NOT_SHIPPED.map((path) => `:!${path}`)];
+  const words = ["ls-files", "-z", "--", ...NOT_SHIPPED.map((path) => `:!${path}`)];
   const shipped = execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort();
   const used = new Set(program === undefined ? shipped : ["npm-shrinkwrap.json", ...importsOf(program)]);
   const hash = createHash("sha256");
@@ -57,7 +57,11 @@ export function currentResults(file: string, steps: readonly Pick<Step, "name" |
 
 /** Reads the file again first, because another call may be running other steps. Undefined removes the step's result. */
 export function record(file: string, name: string, result: Results[string] | undefined): void {
-  writeFileSync(file, `${JSON.stringify({ ...readResults(file), [name]: result }, null, 2)}\n`);
+  writeResults(file, { ...readResults(file), [name]: result });
+}
+
+export function writeResults(file: string, results: Partial<Results>): void {
+  writeFileSync(file, `${JSON.stringify(results, null, 2)}\n`);
 }
 
 /** Adds what one command has printed. */
@@ -67,10 +71,12 @@ export function withOutput(
 ): Result {
   const sum = (pattern: RegExp) =>
     [...ran.output.matchAll(pattern)].reduce((total, [, ...counts]) => total + Number(counts.find(Boolean)), 0);
+  // The last line of `npm test` includes the counts of the test runner, which it has printed before.
+  const skipped = sum(/^\d+ passed, \d+ failed, (\d+) skipped$/gm) || sum(/^(?:#|ℹ) skipped (\d+)$/gm);
   return {
     runs: before.runs + (ran.isPassed ? ran.runs : 0),
     undecided: before.undecided + sum(/undecided for (\d+) seeds|^ *(\d+) {2}runs with an undecided history$/gm),
-    skipped: before.skipped + sum(/^\d+ passed, \d+ failed, (\d+) skipped$|^(?:#|ℹ) skipped (\d+)$/gm),
+    skipped: before.skipped + skipped,
     seconds: before.seconds + Math.round(ran.seconds),
     ...(ran.isPassed ? {} : { failed: ran.command }),
   };
