@@ -18,7 +18,8 @@ export function checkVersions(operations: readonly Operation[]): string[] {
   const counters = new Set(operations.flatMap((operation) => (operation.op === "add" ? [operation.key] : [])));
   for (const operation of operations) {
     if (!("key" in operation) || counters.has(operation.key)) continue;
-    byKey.set(operation.key, [...(byKey.get(operation.key) ?? []), operation]);
+    if (!byKey.has(operation.key)) byKey.set(operation.key, []);
+    byKey.get(operation.key)?.push(operation);
   }
   return [...byKey].flatMap(([key, all]) => [...checkValues(all), ...checkClock(all)].map((what) => `${key}: ${what}`));
 }

@@ -2,6 +2,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
+import { fixedLimits } from "../../../protocol/limits.ts";
 import { sql } from "../../support/postgres-admin.ts";
 import type { Run } from "./case.ts";
 import { parts, type TortureCluster } from "./cluster.ts";
@@ -17,49 +18,65 @@ const growthMax = 1.3;
  * Growth below this size is ignored. Redis keeps up to 256 MiB of recent changes and two days of idempotency records, which is no leak. So
  * the records that must be pruned within minutes are counted separately.
  */
-const slackOf = (name: string): number =>
-  /^(memory|data|log) of a redis/i.test(name) ? 256 : ({ [instancesKept]: 2_000, [commitLatency]: 5 }[name] ?? 40);
+function slackOf(name: string): number {
+  if (/^(memory|data|log) of a redis/i.test(name)) return 256;
+  return { [instancesKept]: 2_000, [commitLatency]: 2 }[name] ?? (name.startsWith("table") ? 16 : 40);
+}
 
-/** With indexes, TOAST and dead rows. */
-const TABLE_SIZES = "SELECT relname, pg_total_relation_size(relid) FROM pg_stat_user_tables WHERE schemaname = 'epoxy'";
+/** With indexes, TOAST and dead rows. `data` gains an idempotency record with each write for a day, so it is measured per row. */
+const TABLE_SIZES = `
+  SELECT 'table ' || relname || ', MiB', pg_total_relation_size(relid) / 1048576
+    FROM pg_stat_user_tables WHERE schemaname = 'epoxy' AND relname <> 'data'
+  UNION ALL SELECT 'table data, bytes a row', pg_total_relation_size('epoxy.data') / count(*) FROM epoxy.data`;
 
 type Sizes = Readonly<Record<string, number>>;
 
-/** Samples until it is stopped; then figures of the second and the last quarter, and violations where something has grown. */
+/** Samples until it is stopped, and then judges the samples. */
 export function watchGrowth(run: Run): { stop(): Promise<void> } {
   const samples: Sizes[] = [];
   let taking: Promise<unknown> = Promise.resolve();
-  const latencyMs = watchCommits(run.cluster);
+  const latency = watchCommits(run.cluster);
   const timer = setInterval(() => {
-    taking = Promise.all([sizesOf(run.cluster), latencyMs()]).then(([sizes, ms]) => samples.push({ ...sizes, [commitLatency]: ms }));
+    taking = Promise.all([sizesOf(run.cluster), latency()]).then(([sizes, ms]) => samples.push({ ...sizes, ...ms }));
   }, everyMs);
   return {
     async stop() {
       clearInterval(timer);
       await taking;
-      if (samples.length < 4) return;
-      for (const name of new Set(samples.flatMap(Object.keys))) {
-        const of = (from: number, to: number) =>
-          middle(samples.slice(from * samples.length, to * samples.length).map((each) => each[name] ?? 0));
-        const [before, after] = [of(0.25, 0.5), of(0.75, 1)];
-        run.most(`${name}, second quarter`, before);
-        run.most(`${name}, last quarter`, after);
-        if (after > growthMax * before + slackOf(name)) run.violation(`${name} grew from ${before} to ${after}`);
-      }
+      const full = { "table changes, MiB": 0.9 * mib(fixedLimits.changesBytesKept) };
+      if (samples.length >= 4) judgeGrowth(run, samples, { [commitLatency]: 1, ...(run.cluster.stores.kindOf(1) === "redis" ? {} : full) });
     },
   };
 }
 
-/** @returns a function for the mean latency of the commits since its last call. The first datacenter never restarts */
-function watchCommits(cluster: TortureCluster): () => Promise<number> {
+/**
+ * Reports the median of each quarter after the first, and a violation if the last clearly exceeds the second.
+ * @param floors what a figure must have reached in the second quarter. Otherwise its level shows nothing
+ */
+export function judgeGrowth(run: Pick<Run, "most" | "violation">, samples: readonly Sizes[], floors: Sizes): void {
+  for (const name of new Set([floors, ...samples].flatMap(Object.keys))) {
+    const [before, , after] = ["second", "third", "last"].map((quarter, i) => {
+      const some = samples.slice(((i + 1) * samples.length) / 4, ((i + 2) * samples.length) / 4);
+      const level = median(some.flatMap((each) => each[name] ?? []));
+      if (level !== undefined) run.most(`${name}, ${quarter} quarter`, level);
+      return level;
+    });
+    if (before === undefined || after === undefined) run.violation(`${name} has no samples in the second or the last quarter`);
+    else if (before < (floors[name] ?? 0)) run.violation(`${name} reached only ${before} of ${floors[name]}`);
+    else if (after > growthMax * before + slackOf(name)) run.violation(`${name} grew from ${before} to ${after}`);
+  }
+}
+
+/** @returns a function for the mean latency of the commits since its last call, if there were any. The first datacenter never restarts */
+function watchCommits(cluster: TortureCluster): () => Promise<Sizes> {
   let last = { sum: 0, count: 0 };
   return async () => {
     const samples = [...(await countersAt(cluster.api(1), "epoxy_commit_seconds_(?:sum|count)").catch(() => []))];
     const total = (part: string) => samples.reduce((sum, [name, value]) => sum + (name.includes(`_seconds_${part}`) ? value : 0), 0);
     const [before, now] = [last, { sum: total("sum"), count: total("count") }];
-    if (now.count <= before.count) return 0;
+    if (now.count <= before.count) return {};
     last = now;
-    return Math.round((1_000 * (now.sum - before.sum)) / (now.count - before.count));
+    return { [commitLatency]: Math.round((1_000 * (now.sum - before.sum)) / (now.count - before.count)) };
   };
 }
 
@@ -77,7 +94,7 @@ async function sizesOf(cluster: TortureCluster): Promise<Sizes> {
     const database = cluster.stores.databaseOf(datacenter);
     if (database !== null) {
       // Nothing while it is down.
-      for (const [table, bytes] of await sql(database.url, TABLE_SIZES).catch(() => [])) most(`table ${table}, MiB`, mib(Number(bytes)));
+      for (const [name, size] of await sql(database.url, TABLE_SIZES).catch(() => [])) most(String(name), Number(size));
       continue;
     }
     const { storePort, folder } = cluster.place(datacenter);
@@ -119,6 +136,6 @@ function mib(bytes: number): number {
   return Math.round(bytes / 1024 / 1024);
 }
 
-function middle(numbers: readonly number[]): number {
-  return [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? 0;
+function median(numbers: readonly number[]): number | undefined {
+  return [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)];
 }

@@ -18,16 +18,12 @@ import { fileURLToPath } from "node:url";
 
 /** Compiles it into `folder`, which outlives the cluster. @returns its path; null where there is no Linux or no C compiler */
 export function compileSynced(folder: string): string | null {
-  if (process.platform !== "linux") return null;
+  if (lacksCompiler() !== null) return null;
   const library = join(folder, "synced.so");
-  try {
-    execFileSync("cc", ["-shared", "-fPIC", "-O2", "-o", library, fileURLToPath(new URL("synced.c", import.meta.url)), "-ldl"]);
-    // Root runs PostgreSQL as another user.
-    for (const path of [folder, library]) chmodSync(path, 0o755);
-    return library;
-  } catch {
-    return null;
-  }
+  execFileSync("cc", ["-shared", "-fPIC", "-O2", "-o", library, fileURLToPath(new URL("synced.c", import.meta.url)), "-ldl"]);
+  // Root runs PostgreSQL as another user.
+  for (const path of [folder, library]) chmodSync(path, 0o755);
+  return library;
 }
 
 export function lacksCompiler(): string | null {

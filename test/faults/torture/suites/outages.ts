@@ -33,8 +33,8 @@ export const cases: readonly TortureCase[] = [
 async function mix(run: Run): Promise<void> {
   const { cluster, rng } = run;
   const any = () => rng.weighted({ ...weights, pause: cluster.apis(1).length > 1 ? weights.pause : 0 });
-  // These happen however short the run is. The third one lets any fault come first.
-  const owed = rng.shuffle<Kind>(["server", rng.pick(["powerOfOne", "powerOfAll"] as const), any()]);
+  // These happen however short the run is. The last one lets any fault come first.
+  const owed = rng.shuffle<Kind>(["server", "powerOfOne", "powerOfAll", any()]);
   const countWork = await watchWork(run);
   while (owed.length > 0 || performance.now() < run.endMs) {
     await sleep(rng.between(...restMs));
