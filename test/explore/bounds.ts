@@ -7,8 +7,8 @@ function bound(name: string, n: number, commands: readonly CommandPlan[], more: 
   return { name: `n=${n}, ${name}`, n, commands, phantoms: false, sharedCounters: false, ...more };
 }
 
-/** `isSmall`: it has few enough states for the slow tests to visit them all. */
-export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean }[] = [
+/** `isSmall`: it has few enough states for the slow tests to visit them all. `isMedium`: only `npm run explore` does. */
+export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean; readonly isMedium?: true }[] = [
   { bound: conflicting(3, [2]), isSmall: true },
   { bound: bound("1 command, 1 recovery that may come before it", 3, [plan(1, "k", 1)], { phantoms: true }), isSmall: true },
   {
@@ -17,9 +17,13 @@ export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean
   },
   { bound: conflicting(3, [1, 0]), isSmall: true },
   { bound: bound("2 commands of one owner, 1+0 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 0)]), isSmall: true },
-  { bound: bound("2 commands of one owner, 1+1 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 1)]), isSmall: false },
+  { bound: bound("2 commands of one owner, 1+1 recoveries", 3, [plan(1, "k", 1), plan(1, "k", 1)]), isSmall: false, isMedium: true },
   { bound: conflicting(3, [1, 1]), isSmall: false },
-  { bound: bound("2 commands that do not conflict, 1+1 recoveries", 3, [plan(1, "k", 1), plan(2, "l", 1)]), isSmall: false },
+  {
+    bound: bound("2 commands that do not conflict, 1+1 recoveries", 3, [plan(1, "k", 1), plan(2, "l", 1)]),
+    isSmall: false,
+    isMedium: true,
+  },
   { bound: conflicting(4, [1]), isSmall: true },
   { bound: conflicting(4, [1, 0]), isSmall: false },
   { bound: conflicting(4, [1, 1]), isSmall: false },

@@ -1,5 +1,5 @@
 /**
- * `npm run explore`: every bound for up to a minute, then random walks through the large ones for a quarter of one each.
+ * `npm run explore`: exhausts the small and medium bounds, gives each large one a minute, and then takes random walks for 15 seconds each.
  * `npm run explore -- SECONDS` gives each bound so many seconds, `npm run explore -- SECONDS TEXT` only those with TEXT in their name.
  */
 import { bounds, walked } from "./bounds.ts";
@@ -12,13 +12,18 @@ const secondsMax = Number(process.argv[2] ?? 60);
 const wanted = process.argv[3] ?? "";
 
 let [looked, exhausted] = [0, 0];
-for (const { bound } of bounds.filter((each) => each.bound.name.includes(wanted))) {
+for (const { bound, isSmall, isMedium } of bounds.filter((each) => each.bound.name.includes(wanted))) {
   let lastMs = performance.now();
-  const report = explore(bound, { statesMax: 1e8, secondsMax }, (states, depth, waiting) => {
-    if (performance.now() - lastMs < progressEveryMs) return;
-    lastMs = performance.now();
-    console.log(`  ${bound.name}: ${states} states, depth ${depth}, ${waiting} not looked at yet`);
-  });
+  const hasTimeLimit = process.argv[2] !== undefined || !(isSmall || isMedium);
+  const report = explore(
+    bound,
+    { statesMax: 1e8, secondsMax: hasTimeLimit ? secondsMax : Number.POSITIVE_INFINITY },
+    (states, depth, waiting) => {
+      if (performance.now() - lastMs < progressEveryMs) return;
+      lastMs = performance.now();
+      console.log(`  ${bound.name}: ${states} states, depth ${depth}, ${waiting} not looked at yet`);
+    },
+  );
   say(linesOf(report), report.violation !== null);
   looked++;
   if (report.exhausted) exhausted++;
