@@ -27,8 +27,9 @@ describe("the totals", () => {
     const sources = [
       `describe("d", () => { test("e", () => { throw new Error("boom"); }); test("f", () => {}); });`,
       `test("a", () => {}); test.skip("b", () => {}); test("c", (t) => t.skip("no Java"));`,
+      `describe("g", { skip: "no Citus" }, () => test("h", () => {}));`,
     ];
-    assert.deepEqual(run(t, sources), { passed: 2, failed: 1, skipped: 2 });
+    assert.deepEqual(run(t, sources), { passed: 2, failed: 1, skipped: 3 });
   });
 
   test("leave out the tests that do not match the pattern", (t) => {
