@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { suites } from "../faults/torture/catalog.ts";
 import { repository, textOf } from "../support/doc-blocks.ts";
 import { codeId, currentResults, readResults, record, withOutput } from "./results.ts";
 import { steps } from "./steps.ts";
@@ -52,10 +53,19 @@ test("results of other code are discarded", (t) => {
   assert.deepEqual(Object.keys(currentResults(file, steps)), ["whole", "simulated"]);
 });
 
+const commandsOf = ({ runs, batch, commandOf }) =>
+  Array.from({ length: Math.ceil(runs / batch) }, (_, nth) => commandOf(0, Math.min(batch, runs - nth * batch), nth));
+
 test("a third of the runs on real processes have two servers, with every mix of stores", () => {
-  const { runs, batch, commandOf } = steps.find(({ name }) => name === "processes");
-  const withTwo = Array.from({ length: runs / batch }, (_, nth) => commandOf(0, batch, nth)).filter((each) => each.includes("--servers 2"));
-  assert.deepEqual([withTwo.length * batch, new Set(withTwo).size], [34, 4]);
+  const all = steps.filter(({ name }) => name.startsWith("processes")).flatMap(commandsOf);
+  const withTwo = all.filter((each) => each.includes("--servers 2"));
+  assert.deepEqual([all.length, withTwo.length, new Set(withTwo).size], [51, 17, 4]);
+});
+
+test("every case of the fault campaign is in one step, except the soak on Redis", () => {
+  const commands = steps.flatMap((step) => step.command ?? commandsOf(step)).join(" ");
+  const all = suites.flatMap(({ cases }) => cases.map(({ name }) => name));
+  assert.deepEqual([...commands.match(/(?<=--case )\S+/g), "soak"].sort(), all.sort());
 });
 
 test("every step is a script of package.json, and docs/testing.md has the recorded results", () => {

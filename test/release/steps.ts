@@ -1,9 +1,11 @@
 /** What a release is tested with besides `.ci/run`. */
 import { spawnSync } from "node:child_process";
+import { findGo } from "../../bench/etcd/programs.ts";
 import { findCondaManager } from "../../scripts/setup/conda.mjs";
 import { postgresMajor } from "../../scripts/setup/programs.mjs";
 import { findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
 import { systemPath } from "../deploy/node/programs.ts";
+import { suites } from "../faults/torture/catalog.ts";
 import { lacksCompiler } from "../faults/torture/disk/synced.ts";
 import { hasCitus } from "../support/citus.ts";
 
@@ -32,36 +34,43 @@ const programs =
     names.filter((name) => onPath(name) === null && onPath(name, systemPath) === null).join(", ") || null;
 const asRoot = (lacks: () => string | null) => () => (isRoot() ? lacks() : "root");
 const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
+const citus = () => (hasCitus() ? null : "Citus");
 const containers = ["buildah", "containerd", "runc", "iptables", "conntrack", "ip"];
 
-function upgrade(commit: string, store?: string): Suite {
+function upgrade(release: string, commit: string, store?: string): Suite {
   const isKnown = () => spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0;
   return {
     name: ["upgrade", commit, store].filter(Boolean).join("-"),
-    what: `A rolling upgrade from ${commit} under load, and back, on ${store === undefined ? "Redis" : "PostgreSQL"}`,
+    what: `A rolling upgrade from ${release} (${commit}) under load, and back, on ${store === undefined ? "Redis" : "PostgreSQL"}`,
     command: `npm run test:upgrade -- ${commit} ${store ?? ""}`.trim(),
     lacks: () => (isKnown() ? (store === undefined ? null : postgres()) : "the git history"),
   };
 }
 
-/** Every third batch has two servers in each datacenter. The four mixes of stores take turns, so each gets both numbers of servers. */
-function onProcesses(from: number, count: number, nth: number): string {
-  const mixes = [
-    "redis,redis,redis",
-    "postgres,postgres,postgres",
-    "redis,postgres,redis",
-    `postgres,${hasCitus() ? "citus" : "postgres"},redis`,
-  ];
-  const options = `--stores ${mixes[nth % mixes.length]} --servers ${nth % 3 === 1 ? 2 : 1}`;
+/** The mixes of stores take turns. One of three consecutive batches has two servers in each datacenter, each time with another mix. */
+const onProcesses = (mixes: readonly string[]) => (from: number, count: number, nth: number) => {
+  const options = `--stores ${mixes[nth % mixes.length]} --servers ${(nth + Math.floor(nth / 3)) % 3 === 1 ? 2 : 1}`;
   return `npm run faults -- stack --processes ${options} --seeds ${count} --from ${from}`;
-}
+};
+
+/** A seed repeats the choice of faults. Each command has its own report, so that of a failure is kept. */
+const torture = (cases: readonly string[], seed = 1) =>
+  `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed ${seed} --out .epoxy/torture/${cases[0]}`;
+const powerLosses = ["outages", "outages-postgres", "power-loss-everysec"];
+const otherCases = suites.flatMap(({ cases }) => cases).filter(({ name }) => !powerLosses.includes(name) && !name.startsWith("soak"));
+const CASES_IN_BATCH = 3;
 
 export const steps: readonly Step[] = [
-  { name: "install", what: "A fresh clone with an empty cache, and the packages from tarballs and git", command: "npm run test:install" },
-  upgrade("45021fa"),
-  upgrade("c018463"),
-  upgrade("35da3269"),
-  upgrade("35da3269", "postgres"),
+  {
+    name: "install",
+    what: "A fresh clone with an empty cache, and the packages from tarballs and git",
+    command: "npm run test:install",
+    lacks: () => (findCondaManager() === null ? "micromamba" : null),
+  },
+  upgrade("0.1.0", "45021fa"),
+  upgrade("a build between 0.1.0 and 0.2.0", "c018463"),
+  upgrade("0.2.0", "35da3269"),
+  upgrade("0.2.0", "35da3269", "postgres"),
   {
     name: "guides",
     what: "The operating guides, on containers with systemd",
@@ -100,7 +109,7 @@ export const steps: readonly Step[] = [
     name: "citus",
     what: "The store's contract and faults on Citus",
     command: "npm run test:slow -- postgres/citus",
-    lacks: () => (hasCitus() ? null : "Citus"),
+    lacks: citus,
   },
   { name: "mutants", what: "Every planted bug is caught", command: "npm run mutants -- --seconds 0" },
   { name: "explorer", what: "Every order of events, within small bounds", command: "npm run explore", program: "test/explore/main.ts" },
@@ -122,22 +131,50 @@ export const steps: readonly Step[] = [
   },
   {
     name: "processes",
-    what: "The same on real processes and mixed stores, a third with two servers per datacenter",
-    runs: 100,
+    what: "The same on real processes, with Redis, PostgreSQL or both, a third with two servers per datacenter",
+    runs: 84,
     batch: 2,
-    commandOf: onProcesses,
+    commandOf: onProcesses(["redis,redis,redis", "postgres,postgres,postgres", "redis,postgres,redis"]),
     lacks: () => postgres() ?? lacksCompiler(),
+  },
+  {
+    name: "processes-citus",
+    what: "The same with Redis, PostgreSQL and Citus in one cluster",
+    runs: 18,
+    batch: 2,
+    commandOf: onProcesses(["postgres,citus,redis"]),
+    lacks: () => citus() ?? lacksCompiler(),
   },
   {
     name: "power-loss",
     what: "Kills and power losses of one datacenter and of all, on Redis and on PostgreSQL",
-    command: "npm run faults -- torture --case outages --case outages-postgres",
+    command: torture(powerLosses),
     lacks: () => postgres() ?? lacksCompiler(),
   },
   {
     name: "soak",
     what: "An hour of load and faults on PostgreSQL, in which table sizes and commit latency level off",
-    command: "npm run faults -- torture --case soak-postgres",
+    command: torture(["soak-postgres"]),
     lacks: () => postgres() ?? lacksCompiler(),
+  },
+  {
+    name: "torture",
+    what: "The other faults on real processes, such as partitions, corrupt logs and wrong clocks, one run of each",
+    runs: otherCases.length,
+    batch: CASES_IN_BATCH,
+    commandOf: (from, count, nth) =>
+      torture(
+        otherCases.slice(nth * CASES_IN_BATCH, nth * CASES_IN_BATCH + count).map(({ name }) => name),
+        from,
+      ),
+    lacks: () => otherCases.map(({ needs }) => needs?.()).find(Boolean) ?? null,
+  },
+  { name: "fuzz", what: "Forged peer messages and malformed requests", command: "npm run faults -- fuzz --seed 1" },
+  { name: "cost", what: "No input costs more than in proportion to its size", command: "npm run faults -- cost" },
+  {
+    name: "checker",
+    what: "The linearizability checker agrees with Porcupine",
+    command: "npm run test:slow -- sim/oracle",
+    lacks: () => (findGo() === null ? "Go" : null),
   },
 ];

@@ -8,14 +8,13 @@
  *   --edge-ms N                 of healthy load before the faults, and again after the healing; default 5000
  *   --sum FILE, --figures FILE  also appends the Markdown report to this file
  *   --list                      shows what there is
- * Ends with code 1 where a run failed.
+ * Exits with code 1 if a run failed, and with 3 if it was interrupted or left out a case that was named.
  */
 import { execFileSync } from "node:child_process";
-import { appendFileSync, readdirSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
 import { readOptions } from "../../../scripts/options.mjs";
-import type { TortureCase } from "./case.ts";
+import { suites } from "./catalog.ts";
 import { startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { lineOf, markdownOf, writeReport } from "./report.ts";
 import type { Result } from "./result.ts";
@@ -51,7 +50,6 @@ const params = Object.fromEntries(
   }),
 );
 const rest = values["rest-ms"] === undefined ? {} : { restMsMax: Number(values["rest-ms"]) };
-const suites = await loadSuites();
 for (const name of values.suite ?? []) if (!suites.some(({ suite }) => suite === name)) refuse(`There is no suite "${name}": see --list`);
 for (const name of values.case ?? [])
   if (!suites.some(({ cases }) => cases.some((each) => each.name === name))) refuse(`There is no case "${name}": see --list`);
@@ -125,23 +123,13 @@ async function campaign(): Promise<number> {
   for (const file of [values.sum, values.figures]) if (file !== undefined) appendFileSync(file, markdownOf(commit, results));
   const failed = results.filter(({ violations }) => violations.length > 0).length;
   console.log(`${results.length} runs, ${failed} failed; the report is in ${values.out}`);
-  return failed === 0 ? 0 : 1;
+  const isPartial = stopped.is || (values.case !== undefined && results.length < wanted.length * Number(values.runs));
+  return failed > 0 ? 1 : isPartial ? 3 : 0;
 }
 
 async function end(cluster: TortureCluster): Promise<null> {
   await cluster.end();
   return null;
-}
-
-async function loadSuites(): Promise<{ suite: string; cases: readonly TortureCase[] }[]> {
-  const folder = fileURLToPath(new URL("suites", import.meta.url));
-  const files = readdirSync(folder).filter((file) => file.endsWith(".ts"));
-  return Promise.all(
-    files.sort().map(async (file) => {
-      const { cases } = (await import(pathToFileURL(join(folder, file)).href)) as { cases: readonly TortureCase[] };
-      return { suite: file.slice(0, -3), cases };
-    }),
-  );
 }
 
 function commitOf(): string {
