@@ -91,7 +91,7 @@ test("the timeout and the idempotency key reach the replica", async (t) => {
   );
 });
 
-test("a retry gets the first attempt's instance, and a store outage costs no client its response", async (t) => {
+test("a retry gets the first attempt's instance, or an unknown outcome if the store cannot name it", async (t) => {
   const first = {
     fingerprint: "f",
     stampMs: 1,
@@ -108,11 +108,12 @@ test("a retry gets the first attempt's instance, and a store outage costs no cli
     const proposed = await app.inject(post(one(get), headers));
     const written = await app.inject({ method: "PUT", url: "/v1/kv/a", payload: "v", headers });
     assert.equal(written.json().instance, proposed.json().instance);
-    return proposed.json().instance;
+    assert.equal(written.statusCode, proposed.statusCode);
+    return proposed.json().instance ?? proposed.json().error.code;
   };
   assert.deepEqual([await instance(null), await instance("new"), await instance("again")], ["1.7", "1.7", "2.3"]);
   isUnreachable = true;
-  assert.equal(await instance("again"), "1.7");
+  assert.deepEqual([await instance(null), await instance("again")], ["1.7", "outcomeUnknown"]);
 });
 
 const one = (command: unknown) => ({ commands: [command] });

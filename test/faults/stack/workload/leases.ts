@@ -106,7 +106,7 @@ const keysWithTtl: Actor = async (work) => {
     if (options.idempotencyKey === undefined) continue;
     const again = await put(work.client());
     if (again.status === "ok" ? again.value.instance !== written.value.instance : again.error.code === "idempotencyKeyReused")
-      stack.violation(`the retry of the put of ${key} did not get the first response`);
+      stack.violation(`the retry of the put of ${key} got ${JSON.stringify(again)} instead of ${JSON.stringify(written)}`);
   }
   return async (client) => {
     const passedMs = stack.runtime.stopwatch();
