@@ -38,6 +38,8 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
     const pass = (source: Duplex, target: Duplex, ends: () => readonly [number, number]) => {
       let before = Promise.resolve();
       let isStill = false;
+      // The sockets of an HTTP server stay half open, so the streams of a killed sender would never be closed.
+      source.once("end", () => void before.then(end));
       source.on("data", (chunk: Buffer) => {
         if (source === near && from === 0) from = senderOf(chunk);
         before = before.then(async () => {
