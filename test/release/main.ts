@@ -80,7 +80,7 @@ async function runStep(step: Step): Promise<void> {
       refuse("The code has changed during this step, so its result is not recorded. Run the command again.");
     result = withOutput(result, { ...ran, command, runs: count });
     record(file, step.name, { code, ...result });
-    if (!ran.isPassed) console.log(`✖ ${step.name} failed. To repeat it: ${command}`);
+    if (result.failed !== undefined) console.log(`✖ ${step.name} failed. To repeat it: ${command}`);
   }
 }
 

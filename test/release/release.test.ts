@@ -42,6 +42,19 @@ test("the batches of a campaign add up, and undecided histories are counted apar
   assert.equal(verdictOf({ runs: 100 }, second), "passed: 100 runs, 3 of them with an undecided history");
 });
 
+test("a campaign that ended before its last run has not passed", () => {
+  const endings = [
+    ["stack", 2, "1 runs, 0 with violations, 9 s\nfrom seed 1: 1 runs, 0 with violations, 9 s\n"],
+    ["stack", 2, "1 runs, 0 with violations, 9 s\nfrom seed 1: 2 runs, 0 with violations, 9 s\n"],
+    ["torture --case a --case b", 1, "1 runs, 0 failed; the report is in .epoxy\n"],
+    ["torture --case a --case b", 1, "2 runs, 0 failed; the report is in .epoxy\n"],
+  ];
+  assert.deepEqual(
+    endings.map(([command, runs, output]) => after(nothing, output, { command, runs }).runs),
+    [0, 2, 0, 1],
+  );
+});
+
 test("results of other code are discarded", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
   t.after(() => rmSync(folder, { recursive: true }));

@@ -73,11 +73,14 @@ export function withOutput(
     [...ran.output.matchAll(pattern)].reduce((total, [, ...counts]) => total + Number(counts.find(Boolean)), 0);
   // The last line of `npm test` includes the counts of the test runner, which it has printed before.
   const skipped = sum(/^\d+ passed, \d+ failed, (\d+) skipped$/gm) || sum(/^(?:#|ℹ) skipped (\d+)$/gm);
+  // A fault campaign also exits with 0 if it was interrupted, or left out a case.
+  const made = [...ran.output.matchAll(/^(?:from seed \d+: )?(\d+) runs, 0 (?:with violations,|failed; the report)/gm)].at(-1)?.[1];
+  const isPassed = ran.isPassed && Number(made ?? Infinity) >= (ran.command.match(/--case /g)?.length ?? ran.runs);
   return {
-    runs: before.runs + (ran.isPassed ? ran.runs : 0),
+    runs: before.runs + (isPassed ? ran.runs : 0),
     undecided: before.undecided + sum(/undecided for (\d+) seeds|^ *(\d+) {2}runs with an undecided history$/gm),
     skipped: before.skipped + skipped,
     seconds: before.seconds + Math.round(ran.seconds),
-    ...(ran.isPassed ? {} : { failed: ran.command }),
+    ...(isPassed ? {} : { failed: ran.command }),
   };
 }

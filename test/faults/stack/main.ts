@@ -54,7 +54,7 @@ try {
   await cluster?.end();
 }
 console.log(`${tally.describe()}\nfrom seed ${from}: ${summary()}`);
-process.exit(failed > 0 ? 1 : runs < count ? 3 : 0);
+process.exit(failed === 0 ? 0 : 1);
 
 /** Ends the process with exit code 2 if the option is not valid. */
 function storesOf(option: string | undefined): StoreKind[] {

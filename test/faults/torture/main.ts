@@ -8,7 +8,7 @@
  *   --edge-ms N                 of healthy load before the faults, and again after the healing; default 5000
  *   --sum FILE, --figures FILE  also appends the Markdown report to this file
  *   --list                      shows what there is
- * Exits with code 1 if a run failed, and with 3 if it was interrupted or left out a case that was named.
+ * Exits with code 1 if a run failed.
  */
 import { execFileSync } from "node:child_process";
 import { appendFileSync } from "node:fs";
@@ -123,8 +123,7 @@ async function campaign(): Promise<number> {
   for (const file of [values.sum, values.figures]) if (file !== undefined) appendFileSync(file, markdownOf(commit, results));
   const failed = results.filter(({ violations }) => violations.length > 0).length;
   console.log(`${results.length} runs, ${failed} failed; the report is in ${values.out}`);
-  const isPartial = stopped.is || (values.case !== undefined && results.length < wanted.length * Number(values.runs));
-  return failed > 0 ? 1 : isPartial ? 3 : 0;
+  return failed === 0 ? 0 : 1;
 }
 
 async function end(cluster: TortureCluster): Promise<null> {
