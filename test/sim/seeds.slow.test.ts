@@ -40,7 +40,7 @@ test("progress resumes after the backoff of a recovery that the faults interrupt
   assert.equal((await runSeed({ seed: 1, operations: 60 })).violation, null);
 });
 
-test("counters that are read together over slow links are served within a second", async () => {
+test("counters that are read together over slow links are served before the timeout", async () => {
   assert.equal((await runSeed({ seed: 981_992_910, operations: 60 })).violation, null);
 });
 
