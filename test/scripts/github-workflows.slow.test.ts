@@ -17,10 +17,11 @@ test("actionlint accepts every workflow", { skip: actionlint === null && "action
   assert.equal(status, 0, stdout + stderr);
 });
 
-test("the nightly workflow runs every campaign of a release", () => {
+test("the nightly workflow runs every campaign of a release that needs neither Citus nor root", () => {
+  const leftOut = ["processes-citus", "torture"];
   const { jobs } = parse(readFileSync(join(folder, "nightly.yml"), "utf8"));
   assert.deepEqual(
     jobs.campaign.strategy.matrix.step,
-    steps.filter((step) => "runs" in step).map(({ name }) => name),
+    steps.filter((step) => "runs" in step && !leftOut.includes(step.name)).map(({ name }) => name),
   );
 });
