@@ -18,7 +18,8 @@ export const cases: readonly TortureCase[] = [
     name: "driver-killed",
     what: "the worker that changes the voters is killed at each step of it, and is back after a second",
     seconds: 600,
-    // From the death of the driver until all vote that shall vote and the coordinator has nothing left to do.
+    // From when the new worker polls Temporal until the coordinator has nothing left to do. Before that, the worker only loads its code,
+    // which takes as long as the machine is slow.
     params: { endsWithinMs: 15_000 },
     timeoutMs: 10_000,
     destroysCluster: true,
@@ -72,13 +73,18 @@ async function endDriverAt(run: Run, step: string, joining: JoiningMember, voter
     run.expectDeath();
     const endedMs = performance.now();
     await sleep(restartAfterMs);
+    const starts = () => cluster.log(`dc-${driver}-worker`).split("the worker runs").length;
+    const startsBefore = starts();
     cluster.start(driver, "worker");
+    await eventually("the new worker polls Temporal", 30_000, () => starts() > startsBefore);
+    const backMs = performance.now();
     await done;
-    const tookMs = Math.round(performance.now() - endedMs);
-    run.most(`${step}: done after, ms`, tookMs);
+    const tookMs = Math.round(performance.now() - backMs);
+    run.most(`${step}: the worker was back after, ms`, Math.round(backMs - endedMs));
+    run.most(`${step}: done after it was back, ms`, tookMs);
     const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
     run.most(`${step}: longest time without a write, ms`, Math.round(longestPauseMs(during, startNs)));
-    if (tookMs > run.param("endsWithinMs")) run.violation(`${step}: the change was done only ${tookMs} ms after its driver was killed`);
+    if (tookMs > run.param("endsWithinMs")) run.violation(`${step}: the change was done only ${tookMs} ms after its driver was back`);
   });
   return hasEnded();
 }
