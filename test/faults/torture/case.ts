@@ -25,7 +25,7 @@ export type Run = {
   param(name: string): number;
   /** Faults begin before this moment of `performance.now()`; the last one may end later. */
   readonly endMs: number;
-  /** Runs a fault on these datacenters, and records its start and end. */
+  /** Runs a fault on these datacenters, and records its start and end. It lasts until the servers that it restarts listen. */
   fault(name: string, at: readonly number[], during: () => Promise<void>): Promise<void>;
   /** Adds to a counter in the report. */
   count(name: string, more?: number): void;

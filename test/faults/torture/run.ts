@@ -6,7 +6,7 @@ import type { Api } from "../../support/api.ts";
 import { createRecorder } from "../../support/recorder.ts";
 import { eventually, scaled } from "../../support/wait.ts";
 import type { Run, Span, TortureCase } from "./case.ts";
-import { serversOf, type TortureCluster } from "./cluster.ts";
+import { type Server, serversOf, type TortureCluster } from "./cluster.ts";
 import { figuresOf } from "./figures.ts";
 import { clientTimeoutMs, readAll, startLoad, untilServed } from "./load.ts";
 import { wrongInLogs } from "./logs.ts";
@@ -76,7 +76,7 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
     async fault(name, at, during) {
       const fromMs = performance.now();
       try {
-        await during();
+        await withServerStarts(cluster, during);
       } finally {
         spans.push({ name, at, fromMs, toMs: performance.now() });
       }
@@ -177,6 +177,20 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
     ...figures,
     operations: recorder.operations,
   };
+}
+
+/**
+ * Runs `during`, and waits until the servers that it has started listen. Until then they only load their code, which takes as long as
+ * the machine is slow, so that time belongs to the fault and not to the recovery.
+ */
+async function withServerStarts(cluster: TortureCluster, during: () => Promise<void>): Promise<void> {
+  const pidOf = ({ datacenter, index }: Server) => cluster.pid(datacenter, { server: index });
+  const before = serversOf(cluster).map(pidOf);
+  await during();
+  for (const server of serversOf(cluster).filter((each) => !before.includes(pidOf(each)))) {
+    const listens = async () => pidOf(server) === null || (await server.api.request("GET", "/healthz")).status === 200;
+    await eventually(`${server.name} listens`, 40_000, listens);
+  }
 }
 
 /** A server's commits by path, and the recoveries that it began. Empty if it does not respond. */
