@@ -68,9 +68,11 @@ export async function checkPause(
   await run.load.drain();
   const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
   const pauseMs = Math.round(longestPauseMs(during, startNs));
-  const allowedMs = pauseAllowedMs(roundTrip);
+  // A round trip includes the wait for a CPU, so it grows with the number of members that share the machine.
+  const longerRoundTrip = Math.max(roundTrip, await roundTripMs(run));
+  const allowedMs = pauseAllowedMs(longerRoundTrip);
   run.most(`${name}: longest write, ms`, Math.round(longestWriteMs(during)));
-  run.most(`${name}: largest round trip before, ms`, Math.round(roundTrip * 10) / 10);
+  run.most(`${name}: largest round trip before or after, ms`, Math.round(longerRoundTrip * 10) / 10);
   run.most(`${name}: longest time without a write, ms`, pauseMs);
   if (pauseMs > allowedMs) run.violation(`${name}: no write succeeded for ${pauseMs} ms, where ${allowedMs} are allowed`);
 }

@@ -126,13 +126,14 @@ async function pauseOverDistance(run: Run): Promise<void> {
       run.most(`longest time without a write at datacenter ${at}, ms`, Math.round(longestPauseMs(own, startNs)));
     }
   }
+  const roundTrip = Math.max(2 * oneWayMs, await roundTripMs(run));
   cluster.links.heal();
   pauses.sort((a, b) => a - b);
   const longest = Math.round(pauses.at(-1) ?? 0);
-  run.most("round trip, ms", 2 * oneWayMs);
+  run.most("round trip, ms", Math.round(roundTrip));
   run.most("longest time without a write, the middle of the changes, ms", Math.round(pauses[Math.floor(pauses.length / 2)] ?? 0));
   run.most("longest time without a write, ms", longest);
-  if (longest > pauseAllowedMs(2 * oneWayMs)) run.violation(`no write succeeded for ${longest} ms`);
+  if (longest > pauseAllowedMs(roundTrip)) run.violation(`no write succeeded for ${longest} ms`);
 }
 
 type Expected = {
