@@ -30,7 +30,7 @@ export async function runStage({ processes, concurrency }, pattern) {
     /** @param {string} name */
     const total = (name) => Number(new RegExp(`^# ${name} (\\d+)$`, "m").exec(report)?.[1] ?? 0);
     // A run can fail without a failed test, for example in a hook of a suite. Node 22 exits with 0 then.
-    const isFailed = !succeeded || /^not ok \d+ - (?!.* # TODO)/m.test(report);
+    const isFailed = !succeeded || /^not ok /m.test(report);
     const failed = Math.max(total("fail") + total("cancelled"), isFailed ? 1 : 0);
     // The report's own total omits skipped suites.
     const skipped = report.match(/^ *ok \d+ - .* # SKIP(?! test name does not match pattern$)/gm)?.length ?? 0;
