@@ -50,3 +50,7 @@ for (const seed of [1845, 2029]) {
     assert.equal((await runStackSeed(seed, () => {})).violation, null);
   });
 }
+
+test("two voters serve writes again once the wrong clock of one is corrected: seed 300918", async () => {
+  assert.equal((await runStackSeed(300918, () => {})).violation, null);
+});

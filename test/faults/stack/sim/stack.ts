@@ -2,6 +2,7 @@
 import { assembleClient } from "../../../../epoxy-client/src/assemble.ts";
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
 import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
+import { fixedLimits } from "../../../../protocol/limits.ts";
 import { keysOf } from "../../../../server/backup/restore.ts";
 import { type Cluster, type ClusterOptions, createCluster } from "../../../../sim/cluster.ts";
 import { running, type SimDatacenter, suspend } from "../../../../sim/datacenter.ts";
@@ -75,7 +76,10 @@ export function createSimStack(world: World, shape: Shape): SimStack {
       return async () => {
         cluster.faultProfile = CALM;
         injector.stop();
-        if (reconfigurations + losses > 0) await settle(world, cluster, observer, () => true, JOIN_MS);
+        if (reconfigurations + losses === 0) return;
+        // A change or a loss can leave two voters. One wrong clock then makes both refuse idempotency keys (spec/KEYS.md, "The time").
+        for (const each of cluster.datacenters) if (Math.abs(each.wallSkewMs) > fixedLimits.clocksAgreeMs) each.wallSkewMs = 0;
+        await settle(world, cluster, observer, () => true, JOIN_MS);
       };
     },
     async restore(backup) {
