@@ -25,12 +25,15 @@ export type Results = Readonly<Record<string, Outcome & { readonly code: string 
 const NOT_SHIPPED = ["test", "docs", "spec", "bench", "examples", ".github", ".ci", "*.md", "scripts/test/"];
 
 /**
- * A hash of the tracked files that are built or shipped, as they are in the working tree.
+ * A hash of the tracked files that are built or shipped, as they are in the working tree. Of the simulator, only what `epoxy lab` imports
+ * counts. The rest is test code.
  * @param program limits it to the dependencies' versions and the files that this program imports
  */
 export function codeId(program?: string): string {
   const words = ["ls-files", "-z", "--", ...NOT_SHIPPED.map((path) => `:!${path}`)];
-  const shipped = execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort();
+  const tracked = execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort();
+  const inCommand = new Set(importsOf("cli/main.ts"));
+  const shipped = tracked.filter((name) => !name.startsWith("sim/") || inCommand.has(name));
   const used = new Set(program === undefined ? shipped : ["npm-shrinkwrap.json", ...importsOf(program)]);
   const hash = createHash("sha256");
   for (const name of shipped)
