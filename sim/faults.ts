@@ -31,9 +31,10 @@ export type FaultInjector = { /** Ends all faults: restarts crashed processes an
 export function startFaults(deps: FaultDeps): FaultInjector {
   const { world, faults } = deps;
   const rng = world.rng.fork("faults");
-  const state = { stopped: false, wrongClock: rng.pick(deps.cluster.datacenters) };
+  const state = { stopped: false, wrongClock: rng.pick(deps.cluster.datacenters), lostAtMs: new Map() };
   deps.ledger.onLink = () => {
     for (const datacenter of deps.cluster.datacenters) if (isAlone(deps.ledger, datacenter)) datacenter.wallSkewMs = 0;
+    undoFatalLosses(deps, state);
   };
   if (faults.everyMs > 0) void injectFaults(deps, rng, state);
   if (faults.hours > 0) void passHours(deps, world.rng.fork("hours"), state);
@@ -47,7 +48,12 @@ export function startFaults(deps: FaultDeps): FaultInjector {
   };
 }
 
-type State = { stopped: boolean /** The only datacenter whose clock may be far off. */; readonly wrongClock: SimDatacenter };
+type State = {
+  stopped: boolean;
+  /** The only datacenter whose clock may be far off. */
+  readonly wrongClock: SimDatacenter;
+  readonly lostAtMs: Map<SimDatacenter, number>;
+};
 
 async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<void> {
   const { world, cluster, faults } = deps;
@@ -202,6 +208,7 @@ async function changeMembers({ world, cluster, ledger, faults }: FaultDeps, rng:
       const victim = rng.pick(wanted);
       if (spare(cluster, ledger) > 0) {
         lose(world, victim);
+        state.lostAtMs.set(victim, world.schedule.nowMs());
         if (cluster.drivers.some((driver) => !driver.stopped && !driver.settled)) world.coverage.count("members", "lost meanwhile");
         if ([...ledger.mirrors.values()].some(({ replica }) => replica?.frozen === true))
           world.coverage.count("members", "lost while frozen");
@@ -229,6 +236,22 @@ function lose(world: World, datacenter: SimDatacenter): void {
   for (const process of running(datacenter, "any")) process.kill("its datacenter is lost");
   world.trace.line([], () => `datacenter ${datacenter.number} is lost for good`);
   world.coverage.count("fault", "datacenter lost");
+}
+
+/**
+ * A voter can be lost after it has passed the check of RECONFIGURE step 3a, and before the next epoch is decided. If that epoch then has
+ * no quorum, the loss exceeds what it tolerates, and becomes a crash. An older loss stays, since step 3a must have noticed it.
+ */
+function undoFatalLosses({ world, cluster, ledger }: FaultDeps, { lostAtMs }: State): void {
+  const voters = ledger.chain.at(-1)?.voters ?? [];
+  const lost = [...lostAtMs].filter(([{ number }]) => voters.some((id) => id === ledger.mirrors.get(number)?.replica?.self));
+  if (voters.length - lost.length >= thresholds(voters.length).slow) return;
+  for (const [datacenter] of lost.filter(([, atMs]) => world.schedule.nowMs() - atMs < world.limits.suspectMs)) {
+    datacenter.lost = false;
+    lostAtMs.delete(datacenter);
+    world.trace.line([], () => `datacenter ${datacenter.number} returns, since the new epoch has no quorum without it`);
+    world.schedule.after(0, () => cluster.boot(datacenter));
+  }
 }
 
 function replace(cluster: Cluster, old: SimDatacenter, afterMs: number, world: World): void {
