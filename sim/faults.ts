@@ -240,7 +240,7 @@ function lose(world: World, datacenter: SimDatacenter): void {
 
 /**
  * A voter can be lost after it has passed the check of RECONFIGURE step 3a, and before the next epoch is decided. If that epoch then has
- * no quorum, the loss exceeds what it tolerates, and becomes a crash. An older loss stays, since step 3a must have noticed it.
+ * no quorum, the loss exceeds what it tolerates, and becomes a crash. An older loss stays, so that a missing check is still found.
  */
 function undoFatalLosses({ world, cluster, ledger }: FaultDeps, { lostAtMs }: State): void {
   const voters = ledger.chain.at(-1)?.voters ?? [];
