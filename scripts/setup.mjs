@@ -3,7 +3,7 @@
  *   --no-build     does not build dist/
  *   --store LIST   the databases to install: redis (the default), postgres, or redis,postgres
  *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni, Helm, Compose, Consul, OpenTofu,
- *                  Traefik, actionlint, and with apt-get Chromium, nginx and Apache
+ *                  Traefik, actionlint, and with apt-get Chromium, nginx, Apache, promtool, zsh and curl
  */
 import { constants } from "node:os";
 import { join } from "node:path";

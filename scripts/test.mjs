@@ -5,12 +5,11 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "./setup/run.mjs";
-import { missingTestTools } from "./setup/test-tools.mjs";
 import { setup } from "./setup.mjs";
 import { needsPostgres, planStages, selectFiles } from "./test/plan.mjs";
 import { endGroupsOnSignals, runGroup } from "./test/process-group.mjs";
 import { runStage } from "./test/stage.mjs";
-import { findActionlint, findCompose, findConsulClient, findHelm, findPatroni, findPgBouncer, findPyConsul } from "./tools.mjs";
+import { summarize } from "./test/summary.mjs";
 
 /** @param {string} name */
 const bin = (name) => join(root, "node_modules", ".bin", name);
@@ -38,35 +37,16 @@ if (files.length + checks.length === 0) {
 await setup({ withBuild: files.length > 0, stores: slow || files.some(needsPostgres) ? ["redis", "postgres"] : ["redis"] });
 endGroupsOnSignals();
 
-const total = { passed: 0, failed: 0, skipped: 0 };
-await Promise.all(
+/** @type {import("./test/reporter.mjs").Report[]} */
+const reports = await Promise.all(
   checks.map(async ([name, words]) => {
-    const result = (await runGroup(words)) ? "passed" : "failed";
-    total[result]++;
-    console.log(`${result === "passed" ? "✔" : "✖"} static check: ${name}`);
+    const succeeded = await runGroup(words);
+    console.log(`${succeeded ? "✔" : "✖"} static check: ${name}`);
+    return { passed: succeeded ? 1 : 0, failed: succeeded ? 0 : 1, skips: [], durations: [] };
   }),
 );
-for (const stage of planStages(files)) {
-  const { passed, failed, skipped } = await runStage(stage, pattern);
-  total.passed += passed;
-  total.failed += failed;
-  total.skipped += skipped;
-}
+for (const stage of planStages(files)) reports.push(await runStage(stage, pattern));
 
-const missingPrograms = () =>
-  Object.entries({
-    pgbouncer: findPgBouncer(),
-    patroni: findPatroni(),
-    helm: findHelm(),
-    actionlint: findActionlint(),
-    "docker-compose": findCompose(),
-    "py-consul": findPyConsul(),
-    consul: findConsulClient("consul"),
-    tofu: findConsulClient("tofu"),
-    traefik: findConsulClient("traefik"),
-  }).flatMap(([name, path]) => (path === null ? name : []));
-const missing = slow && total.skipped > 0 ? [...missingTestTools(), ...missingPrograms()] : [];
-if (missing.length > 0) console.log(`Tests that need ${missing.join(", ")} are skipped. To install them: npm run setup -- --test-tools`);
-console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`);
-// A run in which no test passed proves nothing.
-process.exitCode = total.failed > 0 || total.passed === 0 ? 1 : 0;
+const { lines, isPassed } = summarize(reports, process.env);
+console.log(lines.join("\n"));
+process.exitCode = isPassed ? 0 : 1;

@@ -26,4 +26,8 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
       - run: .ci/run

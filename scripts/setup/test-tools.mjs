@@ -1,11 +1,19 @@
-// Installs the browser and the proxies for `npm run test:slow`.
-import { findChromium, findProxies } from "../tools.mjs";
+// Installs the Debian packages for `npm run test:slow`.
+import { findChromium, findProxies, onPath } from "../tools.mjs";
 import { installWithApt } from "./system.mjs";
 
 /** The Debian packages of the tools that are missing. apache2-bin has only the program, and starts no service. */
-export function missingTestTools() {
+function missingTestTools() {
   const { nginx, apache } = findProxies();
-  return Object.entries({ chromium: findChromium(), nginx, "apache2-bin": apache }).flatMap(([name, path]) => (path === null ? name : []));
+  const found = {
+    chromium: findChromium(),
+    nginx,
+    "apache2-bin": apache,
+    prometheus: onPath("promtool"),
+    zsh: onPath("zsh"),
+    curl: onPath("curl"),
+  };
+  return Object.entries(found).flatMap(([name, path]) => (path === null ? name : []));
 }
 
 /** @param {import("./run.mjs").Job} job */

@@ -1,4 +1,4 @@
-// Runs `node --test` once, and reads its totals.
+// Runs `node --test` once, and reads its report.
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
@@ -6,7 +6,9 @@ import { pathToFileURL } from "node:url";
 import { root } from "../setup/run.mjs";
 import { runGroup } from "./process-group.mjs";
 
-/** @typedef {{ passed: number, failed: number, skipped: number }} Counts */
+/** @typedef {import("./reporter.mjs").Report} Report */
+
+const reporter = new URL("reporter.mjs", import.meta.url).href;
 
 /** Only against a test that hangs, for example because of an open handle. It fails, and the next ones still run. */
 const timeoutMs = 30 * 60_000 * Math.ceil(Number(process.env["EPOXY_TEST_TIMEOUT_SCALE"]) || 1);
@@ -14,27 +16,26 @@ const timeoutMs = 30 * 60_000 * Math.ceil(Number(process.env["EPOXY_TEST_TIMEOUT
 /**
  * @param {import("./plan.mjs").Stage} stage
  * @param {string | undefined} pattern only tests whose name matches it run
- * @returns {Promise<Counts>}
+ * @returns {Promise<Report>}
  */
 export async function runStage({ processes, concurrency }, pattern) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-test-"));
-  const tap = join(folder, "results.tap");
+  const results = join(folder, "results.json");
   const options = [`--test-concurrency=${concurrency}`, `--test-timeout=${timeoutMs}`];
   // The spec reporter of Node 20 prints a line for each test that does not match.
   options.push(...(pattern === undefined ? ["--test-reporter=spec"] : ["--test-reporter=dot", `--test-name-pattern=${pattern}`]));
-  options.push("--test-reporter-destination=stdout", "--test-reporter=tap", `--test-reporter-destination=${tap}`);
+  options.push("--test-reporter-destination=stdout", `--test-reporter=${reporter}`, `--test-reporter-destination=${results}`);
   try {
     const entries = processes.map((files) => entryOf(files, folder));
     const succeeded = await runGroup([process.execPath, "--import=tsx", "--test", ...options, ...entries]);
-    const report = existsSync(tap) ? readFileSync(tap, "utf8") : "";
-    /** @param {string} name */
-    const total = (name) => Number(new RegExp(`^# ${name} (\\d+)$`, "m").exec(report)?.[1] ?? 0);
-    // A run can fail without a failed test, for example in a hook of a suite. Node 22 exits with 0 then.
-    const isFailed = !succeeded || /^not ok /m.test(report);
-    const failed = Math.max(total("fail") + total("cancelled"), isFailed ? 1 : 0);
-    // The report's own total omits skipped suites.
-    const skipped = report.match(/^ *ok \d+ - .* # SKIP(?! test name does not match pattern$)/gm)?.length ?? 0;
-    return { passed: total("pass"), failed, skipped: skipped + total("todo") };
+    const text = existsSync(results) ? readFileSync(results, "utf8") : "";
+    /** @type {Report} */
+    const report = text === "" ? { passed: 0, failed: 1, skips: [], durations: [] } : JSON.parse(text);
+    const durations = report.durations.map(({ file, ms }) => {
+      const [first = file, ...others] = processes[entries.indexOf(file)] ?? [];
+      return { file: others.length === 0 ? first : `${first} and ${others.length} more in its process`, ms };
+    });
+    return { ...report, failed: Math.max(report.failed, succeeded ? 0 : 1), durations };
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

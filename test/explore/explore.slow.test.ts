@@ -1,7 +1,7 @@
 /** The shipped acceptor, owner and recovery, in every order of messages, losses and crashes that small bounds allow. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { freshSeed } from "../support/seed.ts";
+import { slowSeed } from "../support/seed.ts";
 import { bounds, walked } from "./bounds.ts";
 import { explore } from "./explorer.ts";
 import { linesOf, linesOfWalks } from "./report.ts";
@@ -42,8 +42,8 @@ describe("no interleaving breaks an invariant", () => {
 
 describe("no random walk breaks an invariant", () => {
   for (const bound of walked) {
-    test(`${bound.name}, SEED=${freshSeed}`, (t) => {
-      const result = walk(bound, { seed: freshSeed, walksMax: WALKS, secondsMax });
+    test(`${bound.name}, SEED=${slowSeed}`, (t) => {
+      const result = walk(bound, { seed: slowSeed, walksMax: WALKS, secondsMax });
       t.diagnostic(linesOfWalks(result)[0] ?? "");
       assert.equal(result.violation, null, linesOfWalks(result).join("\n"));
     });

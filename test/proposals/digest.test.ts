@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { digestOfSum } from "../../proposals/store/digest.ts";
+import { fc } from "../support/fast-check.ts";
 
 test("the parts of a sum are combined modulo 2^128, with carries and borrows", () => {
   const part = fc.oneof(fc.constantFrom(0, -1, 2 ** 32, 2 ** 32 - 1, -(2 ** 32)), fc.integer({ min: -(2 ** 52), max: 2 ** 52 }));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
 import { overlay } from "../../protocol/overlay.ts";
+import { fc } from "../support/fast-check.ts";
 
 test("after a rollback, an overlay equals one that got only the writes before the savepoint", () => {
   const below = { get: (kind, id) => `${kind} ${id} below` };

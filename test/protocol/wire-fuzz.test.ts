@@ -21,7 +21,7 @@ import {
   requestHeader,
 } from "../support/wire-examples.ts";
 
-/** test/fresh-seed.slow.test.ts runs more. */
+/** test/more-cases.slow.test.ts runs more. */
 const mutations = Number(process.env.MUTATIONS ?? 5_000);
 
 /** `again` decodes and encodes: the same bytes come out, where the encoding is canonical. */

@@ -1,4 +1,4 @@
-/** The workflows of .github/ cannot run here, so actionlint checks their syntax, expressions and scripts. */
+/** Only GitHub can run the workflows of .github/, so actionlint checks their syntax, expressions and scripts. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";

@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { planStages, selectFiles } from "../../scripts/test/plan.mjs";
+import { summarize } from "../../scripts/test/summary.mjs";
 
 const stage = new URL("../../scripts/test/stage.mjs", import.meta.url).href;
 
-/** Runs files with these tests, and returns the counts. */
+/** Runs files with these tests, and returns the report. */
 function run(t, sources, pattern = undefined) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-runner-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
@@ -29,15 +30,12 @@ describe("the totals", () => {
       `test("a", () => {}); test.skip("b", () => {}); test("c", (t) => t.skip("no Java"));`,
       `describe("g", { skip: "no Citus" }, () => test("h", () => {}));`,
     ];
-    assert.deepEqual(run(t, sources), { passed: 2, failed: 1, skipped: 3 });
+    assert.equal(summarize([run(t, sources)], {}).lines.at(-1), "2 passed, 1 failed, 3 skipped");
   });
 
   test("leave out the tests that do not match the pattern", (t) => {
-    assert.deepEqual(run(t, [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`], "T29"), {
-      passed: 1,
-      failed: 0,
-      skipped: 0,
-    });
+    const report = run(t, [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`], "T29");
+    assert.deepEqual(summarize([report], { CI: "true" }).lines, ["1 passed, 0 failed, 0 skipped"]);
   });
 
   for (const [name, source] of Object.entries({
@@ -49,6 +47,48 @@ describe("the totals", () => {
   })) {
     test(`have a failure for ${name}`, (t) => assert.equal(run(t, [source]).failed, 1));
   }
+});
+
+describe("the summary", () => {
+  for (const [kind, source] of Object.entries({
+    test: `test("b", { skip: "promtool is missing" }, () => {});`,
+    suite: `describe("b", { skip: "Helm is missing" }, () => test("c", () => {}));`,
+    "subtest without a reason": `test("c", (t) => t.test("b", (t) => t.skip()));`,
+  })) {
+    test(`fails for a skipped ${kind} only if CI is set, and names it`, (t) => {
+      const reports = [run(t, [`test("a", () => {}); ${source}`])];
+      for (const CI of [undefined, "", "false"]) assert.equal(summarize(reports, { CI }).isPassed, true);
+      const { lines, isPassed } = summarize(reports, { CI: "true" });
+      assert.equal(isPassed, false);
+      assert.match(lines.join("\n"), /^✖ b: .*passed, 1 failed, 0 skipped$/ms);
+    });
+  }
+
+  test("accepts a listed skip in CI", (t) => {
+    const report = run(t, [`test("a", () => {}); test("b", { skip: "Citus is missing: install it" }, () => {});`]);
+    assert.deepEqual(summarize([report], { CI: "true" }), {
+      lines: ["Skipped (1): Citus is missing: install it", "1 passed, 0 failed, 1 skipped"],
+      isPassed: true,
+    });
+  });
+
+  test("lists the ten slowest files, the slowest first", (t) => {
+    const report = run(t, [`test("a", () => {});`, `test("b", () => {});`]);
+    const quicker = { ...report, durations: Array.from({ length: 12 }, (_, i) => ({ file: `quick-${i}`, ms: i / 1_000 })) };
+    const { lines } = summarize([quicker, report], {});
+    assert.match(lines[1], /\d s .*0\.test\.mjs and 1 more in its process$/);
+    assert.match(lines.at(-2), /quick-3$/);
+  });
+});
+
+test("no test draws a seed of its own: they come from test/support", () => {
+  const folder = new URL("..", import.meta.url);
+  const unseeded = /Math\.random\(|\brandomInt\(|from "fast-check";$|[sS]eed\b.*Date\.now\(/m;
+  const files = readdirSync(folder, { recursive: true }).filter((file) => file.endsWith(".test.ts"));
+  assert.deepEqual(
+    files.filter((file) => unseeded.test(readFileSync(new URL(file, folder), "utf8"))),
+    [],
+  );
 });
 
 describe("the plan", () => {

@@ -138,7 +138,9 @@ test("a cached Patroni counts only if its Python has py-consul", (t) => {
 });
 
 for (const client of ["curl", "fetch"]) {
-  test(`the download comes before conda-forge, with ${client}`, { skip: client === "curl" && onPath("curl") === null }, async (t) => {
+  test(`the download comes before conda-forge, with ${client}`, {
+    skip: client === "curl" && onPath("curl") === null && "curl is missing",
+  }, async (t) => {
     const curl = onPath("curl");
     const machine = newMachine(t);
     if (client === "curl") fs.symlinkSync(curl, join(machine.bin, "curl"));
@@ -180,7 +182,9 @@ for (const manager of ["micromamba", "mamba", "conda", "pixi"]) {
   });
 }
 
-test("the system's package manager and Go come last, and are announced first", { skip: process.platform !== "linux" }, async (t) => {
+test("the system's package manager and Go come last, and are announced first", {
+  skip: process.platform !== "linux" && "needs Linux",
+}, async (t) => {
   const machine = newMachine(t);
   machine.add("micromamba", "echo no network; exit 1");
   writeProgram(join(machine.bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
@@ -241,7 +245,7 @@ test("EPOXY_POSTGRES_BIN names the only PostgreSQL, which must be new enough and
   assert.equal(findPostgres(), null);
 });
 
-test("root neither uses nor installs a PostgreSQL where the user nobody cannot reach it", { skip: !isRoot() }, (t) => {
+test("root neither uses nor installs a PostgreSQL where the user nobody cannot reach it", { skip: !isRoot() && "needs root" }, (t) => {
   const { folder } = newMachine(t);
   process.env.EPOXY_POSTGRES_BIN = writePostgres(join(folder, "pg"), 16);
   assert.deepEqual([findPostgres(), postgres.candidates(), postgresCacheFolder()], [null, [], "/var/cache/epoxy"]);
@@ -262,7 +266,7 @@ test("PostgreSQL comes from conda-forge with all its programs, before apt-get", 
 
 for (const major of [14, 16]) {
   const name = major === 14 ? "does not install a PostgreSQL that is too old" : "installs PostgreSQL without a system cluster";
-  test(`apt-get ${name}`, { skip: process.platform !== "linux" }, async (t) => {
+  test(`apt-get ${name}`, { skip: process.platform !== "linux" && "needs Linux" }, async (t) => {
     const machine = newMachine(t);
     writeProgram(join(machine.bin, "sudo"), 'shift; [ "$1" = true ] || exec "$@"');
     machine.add("apt-cache", `echo '  Depends: postgresql-${major}'`);

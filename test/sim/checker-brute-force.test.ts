@@ -8,7 +8,7 @@ import { seed as baseSeed } from "../support/seed.ts";
 import { randomHistory, type Shape, spoil } from "./checker-histories.ts";
 import { hasOrder } from "./checker-store.ts";
 
-/** HISTORY=name replays one history. test/fresh-seed.slow.test.ts runs more rounds. */
+/** HISTORY=name replays one history. test/more-cases.slow.test.ts runs more rounds. */
 const { HISTORY: only, ROUNDS: rounds = "200" } = process.env;
 
 const small: Shape = {

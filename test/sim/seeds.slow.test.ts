@@ -1,18 +1,18 @@
-/** Fresh seeds of the simulator, seeds that once failed, and the proof that a seed repeats its run. */
+/** Consecutive seeds of the simulator, seeds that once failed, and the proof that a seed repeats its run. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { runSeed } from "../../sim/run.ts";
 import { runNode } from "../support/run-node.ts";
-import { freshSeed } from "../support/seed.ts";
+import { slowSeed } from "../support/seed.ts";
 
 const SHARDS = 2;
 const SEEDS_EACH = 15;
 /** Fewer than in `npm run sim`: many short runs cover more combinations of faults. */
 const OPERATIONS = 60;
 
-describe("fresh seeds", { concurrency: SHARDS }, () => {
+describe("consecutive seeds", { concurrency: SHARDS }, () => {
   for (let shard = 0; shard < SHARDS; shard++) {
-    const options = ["--seeds", `${SEEDS_EACH}`, "--from", `${freshSeed + shard * SEEDS_EACH}`, "--operations", `${OPERATIONS}`];
+    const options = ["--seeds", `${SEEDS_EACH}`, "--from", `${slowSeed + shard * SEEDS_EACH}`, "--operations", `${OPERATIONS}`];
     test(`npm run sim -- ${options.join(" ")}`, async (t) => {
       // The simulator allocates many short-lived objects, so a larger young generation saves garbage collection.
       const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...options]);
@@ -56,7 +56,7 @@ test("a voter that is lost just before an epoch of two voters is decided returns
   assert.equal((await runSeed({ seed: 304_748 })).violation, null);
 });
 
-test(`npm run sim -- --seeds 3 --from ${freshSeed} --replicas 3 --operations 20 --load`, async (t) => {
+test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 --load`, async (t) => {
   const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
   assert.equal(code, 0, output);
   assert.match(output, /round trips: .*\d [1-9]/);

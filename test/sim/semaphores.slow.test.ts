@@ -8,13 +8,13 @@ import { simulate } from "../faults/stack/sim/run.ts";
 import { createTally } from "../faults/stack/tally.ts";
 import { createHoldings } from "../faults/stack/workload/holdings.ts";
 import { queuers } from "../faults/stack/workload/semaphores.ts";
-import { freshSeed } from "../support/seed.ts";
+import { slowSeed } from "../support/seed.ts";
 
 const CALM_MS = 20_000;
 
 for (const limit of [1, 2])
-  test(`the limit ${limit} and the order of arrival hold under faults: SEED=${freshSeed}`, async (t) => {
-    const world = createWorld(`semaphores ${freshSeed}`, { keepsLines: false });
+  test(`the limit ${limit} and the order of arrival hold under faults: SEED=${slowSeed}`, async (t) => {
+    const world = createWorld(`semaphores ${slowSeed}`, { keepsLines: false });
     const { count, describe } = createTally();
     const calm = { reconfigurations: 0, losses: 0, isLossy: false, isObserved: false };
     await simulate(world, { ...calm, servers: 1, encodes: false, bulk: { valueBytes: 16, keys: 4 }, count }, async (stack) => {

@@ -1,5 +1,4 @@
-/** The seeds of random tests. `SEED=123` in the environment sets both, which repeats a run. */
-import { randomInt } from "node:crypto";
+/** The seeds of random tests are fixed, so that CI repeats its verdict. `SEED=123` in the environment sets both, as the nightly workflow does. */
 
 const SEED_LIMIT = 2 ** 31;
 
@@ -11,8 +10,7 @@ function parseSeed(text: string | undefined): number | null {
 
 const given = parseSeed(process.env["SEED"]);
 
-/** Fixed, so that `npm test` is deterministic. */
 export const seed: number = given ?? 1;
 
-/** Different in every run, so that coverage grows. Only for the slow tests, which must print it. */
-export const freshSeed: number = given ?? randomInt(SEED_LIMIT);
+/** For the slow tests, so that they do not repeat the cases of `npm test`. */
+export const slowSeed: number = given ?? 1_000;

@@ -21,7 +21,9 @@ describe("a fresh clone", { skip: findCondaManager() === null && "needs micromam
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
   const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) => join(folder, name));
   const user = process.getuid() === 0 ? { uid: nobody, gid: nobody } : {};
-  const inherited = Object.entries(process.env).filter(([name]) => !/^(npm_|XDG_|TEMPORAL_|EPOXY_|NODE_TEST_|USER$|LOGNAME$)/.test(name));
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !/^(npm_|XDG_|TEMPORAL_|EPOXY_|NODE_TEST_|CI$|USER$|LOGNAME$)/.test(name),
+  );
   const env = { ...Object.fromEntries(inherited), HOME: home, XDG_CACHE_HOME: cache, PATH: bin, TMPDIR: tmp };
 
   function start(program, ...args) {

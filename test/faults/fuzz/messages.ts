@@ -1,11 +1,12 @@
 /** Invalid peer messages: unsigned, wrongly signed, and fuzzed but correctly signed by a member. */
-import fc from "fast-check";
+
 import type { RequestHeader } from "../../../protocol/messages.ts";
 import { encodeRequest } from "../../../protocol/wire/versioned.ts";
 import { PEER_CLOCK_WINDOW_MS, signPeerRequest } from "../../../server/access/peer-signatures.ts";
 import { Secret } from "../../../server/access/secret.ts";
 import { PEER_CONTENT_TYPE, peerPath } from "../../../server/peers/paths.ts";
 import { anyRequestEnvelope } from "../../support/arbitraries.ts";
+import { fc } from "../../support/fast-check.ts";
 import { mutate, type Random } from "../../support/mutations.ts";
 import { requestExamples } from "../../support/wire-examples.ts";
 

@@ -13,9 +13,9 @@ import { buildPeerApp } from "../../../server/peers/port.ts";
 import { noMeter, silentLog } from "../../server/fake-replica.ts";
 import { createMemoryCluster, type MemoryCluster } from "../../support/memory-cluster.ts";
 import { randomOf } from "../../support/mutations.ts";
+import { seed } from "../../support/seed.ts";
 import { forged, forgeries, type Message, path, signed, wholeMessages } from "./messages.ts";
 
-const seed = Number((process.env as { SEED?: string }).SEED ?? Math.floor(Math.random() * 2 ** 31));
 const secret = new Secret("the secret of the cluster that is fuzzed");
 const each = 100;
 const fuzzed = 500;

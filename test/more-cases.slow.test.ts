@@ -1,11 +1,12 @@
-/** Repeats the random tests of `npm test` with a fresh seed, and with more cases. Each test's name is the command that repeats it. */
+/** Repeats the random tests of `npm test` with another seed, and with more cases. Each test's name is the command that repeats it. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { isSlow } from "../scripts/test/plan.mjs";
 import { runNode } from "./support/run-node.ts";
-import { freshSeed } from "./support/seed.ts";
+import { slowSeed } from "./support/seed.ts";
 
 /** The numbers of cases for the files that run fewer in `npm test`. */
 const sizes: Readonly<Record<string, Record<string, string>>> = {
@@ -17,7 +18,7 @@ const sizes: Readonly<Record<string, Record<string, string>>> = {
 const folder = fileURLToPath(new URL(".", import.meta.url));
 const randomTests = readdirSync(folder, { recursive: true })
   .map((file) => `${file}`.replaceAll("\\", "/"))
-  .filter((file) => file.endsWith(".test.ts") && !file.endsWith(".slow.test.ts"))
+  .filter((file) => file.endsWith(".test.ts") && !isSlow(file))
   .filter((file) => /support\/(seed|fast-check)\.ts";/.test(readFileSync(join(folder, file), "utf8")))
   .sort();
 
@@ -26,7 +27,7 @@ test("the random tests are found by their import of the seed", () => {
 });
 
 for (const file of randomTests) {
-  const variables = { SEED: `${freshSeed}`, ...sizes[file] };
+  const variables = { SEED: `${slowSeed}`, ...sizes[file] };
   const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
   test(`${assignments.join(" ")} node --import tsx --test test/${file}`, async () => {
     const { code, output } = await runNode(["--test-reporter=spec", `test/${file}`], variables);

@@ -30,7 +30,9 @@ describe("completion", () => {
   });
 
   const zsh = spawnSync("zsh", ["--version"]).status === 0;
-  test("zsh completes partial command lines", { skip: zsh ? false : "there is no zsh here" }, async () => {
+  test("zsh completes partial command lines", {
+    skip: zsh ? false : "zsh is missing: npm run setup -- --test-tools installs it",
+  }, async () => {
     const script = await scriptFor("zsh");
     // Outside of a line editor the builtins of completion are not there: this one says what it would offer.
     const stubs = `compdef() { :; }; _files() { :; }; _describe() { local list="$@[-1]"; print -rl -- "\${(@P)list}"; }`;

@@ -1,0 +1,35 @@
+// A reporter for `node --test` that writes one `Report` as JSON.
+import { resolve } from "node:path";
+
+/**
+ * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked as unfinished
+ * @typedef {{ file: string, ms: number }} Duration
+ * @typedef {{ passed: number, failed: number, skips: Skip[], durations: Duration[] }} Report
+ */
+
+/** Node 20 reports the tests that `--test-name-pattern` leaves out as skipped. */
+const notSelected = "test name does not match pattern";
+
+/** @param {AsyncIterable<import("node:test/reporters").TestEvent>} events */
+// biome-ignore lint/style/noDefaultExport: Node takes a reporter from the default export
+export default async function* reporter(events) {
+  /** @type {Report} */
+  const report = { passed: 0, failed: 0, skips: [], durations: [] };
+  let hasFailure = false;
+  for await (const { type, data } of events) {
+    if (type === "test:pass" || type === "test:fail") {
+      const reason = data.skip ?? data.todo ?? false;
+      if (reason !== false && reason !== notSelected)
+        report.skips.push({ name: data.name, reason: reason === true ? "no reason" : reason });
+      hasFailure ||= type === "test:fail";
+    } else if (type === "test:complete" && resolve(data.name) === data.file) {
+      report.durations.push({ file: data.file, ms: data.details.duration_ms });
+    } else if (type === "test:diagnostic" && data.file === undefined) {
+      const [total, count] = data.message.split(" ");
+      if (total === "pass") report.passed = Number(count);
+      if (total === "fail" || total === "cancelled") report.failed += Number(count);
+    }
+  }
+  // The totals omit a failed hook of a suite, and Node 22 exits with 0 then.
+  yield JSON.stringify({ ...report, failed: Math.max(report.failed, hasFailure ? 1 : 0) });
+}

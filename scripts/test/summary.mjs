@@ -1,0 +1,41 @@
+// The last lines of a test run, and its verdict.
+
+/** The only reasons for which a test may be skipped in CI, by their first words. */
+const skipsAllowedInCi = [
+  // The set-up does not install it. A release runs these tests.
+  "Citus is missing",
+  // Only the comparison with etcd needs it, and it takes minutes to build.
+  "etcd 3.6 is missing",
+  // GitHub runs a job as an ordinary user.
+  "needs root",
+];
+const slowestMax = 10;
+
+/**
+ * @param {readonly import("./reporter.mjs").Report[]} reports
+ * @param {NodeJS.ProcessEnv} env
+ * @returns {{ lines: string[], isPassed: boolean }}
+ */
+export function summarize(reports, env) {
+  const isCi = !["", "0", "false"].includes(env["CI"] ?? "");
+  const skips = reports.flatMap((report) => report.skips);
+  const unexpected = skips.filter(({ reason }) => !skipsAllowedInCi.some((allowed) => reason.startsWith(allowed)));
+  const refused = isCi ? unexpected : [];
+  const passed = reports.reduce((sum, report) => sum + report.passed, 0);
+  const failed = reports.reduce((sum, report) => sum + report.failed, refused.length);
+  const durations = reports.flatMap((report) => report.durations).sort((a, b) => b.ms - a.ms);
+
+  const lines = [];
+  if (durations.length > 1) {
+    lines.push("The slowest files:");
+    for (const { file, ms } of durations.slice(0, slowestMax)) lines.push(`${(ms / 1_000).toFixed(1).padStart(8)} s  ${file}`);
+  }
+  for (const reason of new Set(skips.map((skip) => skip.reason)))
+    lines.push(`Skipped (${skips.filter((skip) => skip.reason === reason).length}): ${reason}`);
+  for (const { name, reason } of refused) lines.push(`✖ ${name}: ${reason}`);
+  if (refused.length > 0)
+    lines.push("CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools");
+  lines.push(`${passed} passed, ${failed} failed, ${skips.length - refused.length} skipped`);
+  // A run in which no test passed proves nothing.
+  return { lines, isPassed: failed === 0 && passed > 0 };
+}
