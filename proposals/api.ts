@@ -207,7 +207,7 @@ export type Replica = {
    * @throws EpoxyError as `propose`; badRequest for a TTL out of bounds; notReady if the cluster's format is too old for it
    */
   grantLease(
-    input: Omit<ProposeInput, "commands"> & { readonly ttlMs: number; readonly forKey?: boolean },
+    input: Omit<ProposeInput, "commands"> & { readonly ttlMs: number; readonly forKey?: boolean; readonly replaces?: LeaseId | undefined },
   ): Promise<{ readonly lease: LeaseId; readonly ttlMs: number }>;
   /**
    * Restarts the lease's TTL. Returns null if the lease has expired, was revoked, was never granted, or predates a restore. Waits up to
@@ -218,8 +218,8 @@ export type Replica = {
   renewLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<{ readonly ttlMs: number } | null>;
   /** Revokes the lease, and resolves once its keys are deleted. False if it was already gone. @throws EpoxyError as `propose` */
   endLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<boolean>;
-  /** Revokes a lease that was granted with `forKey`, if it has no keys. False if it did not. @throws EpoxyError as `propose` */
-  releaseLease(input: { readonly lease: LeaseId; readonly timeoutMs: number }): Promise<boolean>;
+  /** Ends a lease that was granted with `forKey`, if it has no keys (LEASES 29, 29a). False if it did not. @throws EpoxyError as `propose` */
+  releaseLease(input: { readonly lease: LeaseId; readonly keepShort?: boolean; readonly timeoutMs: number }): Promise<boolean>;
   /** A local read. Null if the lease does not exist, has expired or was revoked. */
   lease(id: LeaseId): Promise<Lease | null>;
   /** A local read of all leases, in the order of their ids after `after`. The next page begins after `next`; null at the end of the list. */

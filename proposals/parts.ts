@@ -163,7 +163,7 @@ function buildLeases(ctx: Context, { cluster, keyCounts, propose }: LeaseInputs)
   const watch = createLeaseWatch(expiryClock, limits);
   const scan = createLeaseScan({ store, clock, limits, cluster, watch, keyCounts });
   const counts = createLeaseCounts({ store, clock, limits, cluster, expiryClock, watch });
-  const expiry = createExpiry({ store, limits, cluster, expiryClock, watch, scan, counts, propose });
+  const expiry = createExpiry({ store, clock, limits, cluster, expiryClock, watch, scan, counts, propose });
   const renewals = createRenewals({ clock, limits, propose, fatal });
   const api = createLeaseApi({ store, clock, random, limits, permissions, cluster, expiryClock, watch, scan, expiry, renewals, propose });
   return { api, expiryClock, watch, scan, expiry };

@@ -116,6 +116,7 @@ function touchCommand(command: Command, touch: (footprint: Footprint, access: Ac
     }
     case "grantLease":
     case "endLease":
+    case "releaseLease":
       return touch(leaseFootprint(command.lease), "write");
     case "renewLease":
       return touch(leaseFootprint(command.lease), "add");

@@ -3,7 +3,7 @@
  * are used only in epochs of that format or later. Format 1 is that of the first version. Format 2 adds leases. Format 3 adds the
  * expectation `listed`, adds with limits, previous values in changes, and the time in responses (KEYS rule 12). Format 4 keeps record names
  * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md). Format 6 adds the short Commit
- * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases.
+ * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases. Format 8 adds the release of unused leases.
  */
 import type { ChainLink } from "./types.ts";
 
@@ -12,7 +12,7 @@ export type Formats = { readonly newest: number };
 
 export const defaultFormats: Formats = Object.freeze({
   /** The newest format that this build knows. A new cluster begins with it, and an older one moves to it by `epoxy members upgrade`. */
-  newest: 7,
+  newest: 8,
 });
 
 /** Added to the format of an epoch that purges tombstones, so that a build without purging refuses its link. */
@@ -20,6 +20,7 @@ const PURGING = 1_000;
 export const FIRST_PURGING_FORMAT = 5;
 export const FIRST_SHORT_COMMIT_FORMAT = 6;
 export const FIRST_DELETED_VALUES_FORMAT = 7;
+export const FIRST_RELEASE_FORMAT = 8;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {

@@ -25,6 +25,18 @@ export function isLongTtl(ttlMs: number, limits: Pick<Limits, "shortLeaseTtlMsMa
   return ttlMs > limits.shortLeaseTtlMsMax;
 }
 
+/** Whether `a` is a later state than `b` of one live lease at one replica (LEASES step 14). */
+export function isLaterLease(a: LeaseState, b: LeaseState): boolean {
+  return a.renewals > b.renewals || (a.attachments ?? -1) > (b.attachments ?? -1);
+}
+
+/** Makes a release in flight fail (LEASES step 29). @returns false if the lease does not exist */
+export function attachTo(state: Overlay, id: LeaseId): boolean {
+  const lease = getLease(state, id);
+  if (lease?.attachments !== undefined) state.put({ kind: "lease", id, record: { ...lease, attachments: lease.attachments + 1 } });
+  return lease !== null;
+}
+
 export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { kind: "deleteLeased" }>): CommandResult {
   const { lease: id } = command;
   if (command.kind === "grantLease") {
@@ -43,6 +55,13 @@ export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { ki
       if (command.renewals !== null && command.renewals !== lease.renewals) return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
       state.put({ kind: "lease", id, record: null });
       return { kind: "leaseEnded" };
+    case "releaseLease":
+      if (command.attachments === lease.attachments && command.renewals === lease.renewals) {
+        state.put({ kind: "lease", id, record: null });
+        return { kind: "leaseEnded" };
+      }
+      if (lease.attachments === undefined) state.put({ kind: "lease", id, record: { ...lease, attachments: 0 } });
+      return { kind: "leaseRenewed", ttlMs: lease.ttlMs };
     default:
       return unreachable(command);
   }

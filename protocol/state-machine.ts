@@ -6,7 +6,7 @@ import { unreachable } from "./assert.ts";
 import { bucketName, bucketOf } from "./conflict.ts";
 import { addToCounter, formatCounter, isPastLimit, parseCounter } from "./counter.ts";
 import { lookUpIdempotency } from "./idempotency.ts";
-import { applyToLease, getLease } from "./leases.ts";
+import { applyToLease, attachTo } from "./leases.ts";
 import type { Limits } from "./limits.ts";
 import type { Overlay } from "./overlay.ts";
 import { outcomeBytes, TOO_LARGE } from "./results.ts";
@@ -119,6 +119,7 @@ function applyCommand(state: State, command: Command): CommandResult {
     case "grantLease":
     case "renewLease":
     case "endLease":
+    case "releaseLease":
       return applyToLease(state, command);
     case "deleteLeased": {
       const before = state.get("value", command.key) ?? emptyKeyState;
@@ -162,7 +163,7 @@ function applySimple(state: State, command: SimpleCommand): SimpleResult {
     case "attach":
       if (command.expect !== null && !meets(before, command.expect))
         return { kind: "expectedValueDoesNotMatch", current: before.value, version: before.version };
-      if (getLease(state, command.lease) === null) return { kind: "leaseNotFound" };
+      if (!attachTo(state, command.lease)) return { kind: "leaseNotFound" };
       return write(state, command.key, before, command.value, command.lease);
     default:
       return unreachable(command);

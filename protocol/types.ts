@@ -85,6 +85,8 @@ export type LeaseCommand =
    * Expires the lease, unless its renewal count has changed from `renewals`. Null revokes it unconditionally, for a holder or an operator.
    */
   | { readonly kind: "endLease"; readonly lease: LeaseId; readonly renewals: number | null }
+  /** Ends the lease if it still has both counts. Null attachments only make it count them (LEASES step 29). */
+  | { readonly kind: "releaseLease"; readonly lease: LeaseId; readonly renewals: number; readonly attachments: number | null }
   /** Internal. Deletes the key if it still belongs to this lease. */
   | { readonly kind: "deleteLeased"; readonly key: Key; readonly lease: LeaseId };
 
@@ -194,8 +196,8 @@ export type KeyState = {
 export type PreviousState = Pick<KeyState, "value" | "version">;
 /** What a key had when it was deleted. A null value was not recorded here. */
 export type DeletedState = { readonly value: Bytes | null; readonly lease: LeaseId | null };
-/** A live lease. `renewals` counts its renewals. */
-export type LeaseState = { readonly ttlMs: number; readonly renewals: number };
+/** A live lease. It counts its renewals, and from its first `releaseLease` on its attachments. */
+export type LeaseState = { readonly ttlMs: number; readonly renewals: number; readonly attachments?: number };
 /** What a replica keeps of an executed entry that had an idempotency key. */
 export type IdempotencyRecord = {
   readonly fingerprint: string;

@@ -57,6 +57,8 @@ function sameCommand(a: Command, b: Command): boolean {
       return a.kind === b.kind && a.lease === b.lease;
     case "endLease":
       return a.kind === b.kind && a.lease === b.lease && a.renewals === b.renewals;
+    case "releaseLease":
+      return a.kind === b.kind && a.lease === b.lease && a.renewals === b.renewals && a.attachments === b.attachments;
     case "deleteLeased":
       return a.kind === b.kind && a.lease === b.lease && a.key === b.key;
   }

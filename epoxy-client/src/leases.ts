@@ -100,7 +100,15 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
   const renew = async (id: string, options: CallOptions): Promise<boolean> => {
     const take = jsonWith<{ ttlMs: number }>("ttlMs");
     try {
-      await invoke({ ...callOptionsOf(options), method: "POST", path: `${pathOf(id)}/renew`, effect: "idempotent", needs: "shared", take });
+      await invoke({
+        ...callOptionsOf(options),
+        method: "POST",
+        path: `${pathOf(id)}/renew`,
+        effect: "idempotent",
+        needs: "shared",
+        isUrgent: true,
+        take,
+      });
       return true;
     } catch (error) {
       if (error instanceof NothingHappened && error.code === "leaseNotFound") return false;

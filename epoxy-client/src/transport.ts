@@ -4,7 +4,17 @@ import type { Endpoints, Health } from "./endpoints.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "./errors.ts";
 import type { Ports } from "./http.ts";
 import type { Multiplexer } from "./multiplexer.ts";
-import { type Call, isNotEpoxy, isOfProxy, isPathUnknown, mostInformative, noResponseError, type Outcome, outcomeOf } from "./outcome.ts";
+import {
+  type Call,
+  isLeaseLimit,
+  isNotEpoxy,
+  isOfProxy,
+  isPathUnknown,
+  mostInformative,
+  noResponseError,
+  type Outcome,
+  outcomeOf,
+} from "./outcome.ts";
 import { NoResponse } from "./pending.ts";
 import type { RequestKeys } from "./request-keys.ts";
 import { type AttemptTarget, createRetryOrder } from "./retry-order.ts";
@@ -134,10 +144,11 @@ function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effec
 async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target: Attempt, isRetry: boolean): Promise<Outcome<T> | null> {
   // A server that sheds writes still serves bounded reads from its store, so only their retries are throttled.
   const mayBeRefused = what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
-  const sent = mayBeRefused ? transport.throttles.get(target.url)?.begin() : undefined;
+  const sent = mayBeRefused && what.isUrgent !== true ? transport.throttles.get(target.url)?.begin() : undefined;
   if (sent === null) return null;
   const outcome = await attempt(transport, what, target);
-  sent?.end("result" in outcome ? false : outcome.status === 429);
+  // A refusal with a reason is about this request, and says nothing about the load of the server.
+  sent?.end(!("result" in outcome) && outcome.status === 429 && outcome.details["reason"] === undefined);
   return outcome;
 }
 
@@ -235,7 +246,7 @@ function tooBusy(endpoint: string): RequestError {
 function isRetryable<T>(error: RequestError, what: Call<T>): boolean {
   // Every datacenter forwards to the same coordinator, and this one has already retried for seconds.
   if (error.code === "coordinatorUnreachable") return false;
-  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted") return false;
+  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted" || isLeaseLimit(error)) return false;
   if (error instanceof OutcomeUnknown) return what.effect === "keyed" || what.effect === "idempotent";
   if (isNotEpoxy(error.code)) return true;
   return error.status === null || refusedThere.has(error.status) || (what.effect === "read" && error.status >= 500);

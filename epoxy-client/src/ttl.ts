@@ -6,13 +6,13 @@
  * `leaseNotFound` and can never be applied. It then starts over as the next generation, whose idempotency keys are derived in the same way.
  * Every retry passes through the same generations, so at most one of them writes.
  *
- * Afterwards the key's previous lease is released, or a key whose TTL is set often would pile up leases (spec/LEASES.md step 29).
+ * Afterwards the key's previous lease is offered for release, or a key whose TTL is set often would pile up leases (LEASES 29a).
  */
 import { kindOf } from "./bytes.ts";
 import { type CallOptions, callOptionsOf, jsonBody, keyedCall, type LeaseOption, type WriteOptions } from "./commands.ts";
 import { NothingHappened, OutcomeUnknown } from "./errors.ts";
 import type { RevokeOptions } from "./leases.ts";
-import { type Call, jsonWith } from "./outcome.ts";
+import { type Call, isLeaseLimit, jsonWith } from "./outcome.ts";
 import { call, remember, stillUnknown, type Transport } from "./transport.ts";
 import type { WriteResponse } from "./types.ts";
 
@@ -32,8 +32,10 @@ export type TtlWrite = {
 export type PutWithTtl = (what: TtlWrite, options: WriteOptions) => Promise<WriteResponse>;
 
 type Leases = Record<"renewLease" | "revokeLease", (id: string, options: RevokeOptions) => Promise<boolean>>;
+/** Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile. */
+type Granted = { readonly id: string; readonly canRelease?: boolean };
 
-/** Every retry of the request is refused in the same way, so no other call can have written the key with this lease. */
+/** Every retry of the request is refused in the same way, so none needs its lease. */
 const finalRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused", "badRequest", "tooLarge", "forbidden"]);
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
@@ -85,14 +87,18 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   const left = () => ({ timeoutMs: timeoutMs - passedMs(), signal });
   const derived = idempotencyKey === undefined ? undefined : derivedKeys(idempotencyKey, what);
   let previous: string | undefined;
-  // Nothing waits for this read. If it fails or is late, the previous lease expires by itself.
-  what.currentLease(left()).then(
-    (lease) => (previous = lease),
-    () => {},
+  // Only a refused grant waits for this read. If it fails or is late, the previous lease expires by itself.
+  const readPrevious = what.currentLease(left()).then(
+    (lease) => (previous = mayBeHeld(lease) ? undefined : lease),
+    () => undefined,
   );
   for (let generation = 0; ; generation++) {
-    const grant = grantCall(what.ttlMs, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
-    const { id: lease } = await call(transport, grant).catch(notWritten);
+    const grant = (replaces?: string): Promise<Granted> =>
+      call(transport, grantCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) }));
+    // LEASES 29b. Only a server that gives this reason for a refusal knows the field.
+    const fromReserve = async (error: unknown): Promise<Granted> =>
+      isLeaseLimit(error) && (await readPrevious) !== undefined ? grant(previous) : Promise.reject(error);
+    const { id: lease, canRelease = false } = await grant().catch(fromReserve).catch(notWritten);
     try {
       // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call has written the key too.
       if (derived !== undefined && (await what.currentLease(left()).catch(() => undefined)) !== lease)
@@ -100,30 +106,36 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
       const writeKey = generation === 0 ? idempotencyKey : derived?.(`put-${generation}`);
       const written = await what.write({ ...left(), lease, idempotencyKey: writeKey });
       // The write has succeeded, so the caller neither waits for this nor learns of its failure.
-      if (previous !== undefined && previous !== lease && !mayBeHeld(previous))
-        leases.revokeLease(previous, { timeoutMs: releaseMs, ifUnused: true }).catch(() => false);
+      if (canRelease && previous !== undefined && previous !== lease) call(transport, releaseCall(previous)).catch(() => false);
       return written;
     } catch (error) {
       if (!(error instanceof NothingHappened)) throw error;
       if (error.code === "leaseNotFound") continue;
-      if (derived === undefined || finalRefusals.has(error.code)) await revokeUnused(leases, lease, left());
+      // Without an idempotency key the lease is private to this call. With one, an earlier call may have written a key with it.
+      if (derived === undefined) await revokeUnused(leases, lease, left());
+      else if (finalRefusals.has(error.code)) await revokeUnused(leases, lease, { ...left(), ifUnused: canRelease });
       throw error;
     }
   }
 }
 
-function grantCall(ttlMs: number, options: WriteOptions): Call<{ id: string }> {
+function grantCall(ttlMs: number, replaces: string | undefined, options: WriteOptions): Call<Granted> {
   const withBody = (body: object) => {
-    const request = { method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<{ id: string }>("id") } as const;
+    const request = { method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<Granted>("id") } as const;
     return { ...keyedCall(request, options), canMultiplex: false };
   };
-  return { ...withBody({ ttlMs, forKey: true }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
+  return { ...withBody({ ttlMs, forKey: true, replaces }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
+}
+
+function releaseCall(lease: string): Call<{ ended: boolean }> {
+  const path = `/v1/leases/${lease}/release?keepShort=true`;
+  return { method: "POST", path, effect: "idempotent", needs: "shared", timeoutMs: releaseMs, take: jsonWith<{ ended: boolean }>("ended") };
 }
 
 /** A lease that cannot be revoked expires by itself. A call that was aborted or has timed out does not wait for the response. */
-async function revokeUnused(leases: Leases, lease: string, left: CallOptions & { readonly timeoutMs: number }): Promise<void> {
+async function revokeUnused(leases: Leases, lease: string, left: RevokeOptions & { readonly timeoutMs: number }): Promise<void> {
   const isOver = left.timeoutMs <= 0 || left.signal?.aborted === true;
-  const revoked = leases.revokeLease(lease, isOver ? { timeoutMs: lateRevokeMs } : left).catch(() => false);
+  const revoked = leases.revokeLease(lease, isOver ? { timeoutMs: lateRevokeMs, ifUnused: left.ifUnused } : left).catch(() => false);
   if (!isOver) await revoked;
 }
 

@@ -49,6 +49,8 @@ function addCommand(hash: Hash, command: Command): void {
       return add(hash, command.lease);
     case "endLease":
       return add(hash, `${command.lease}${command.renewals}`);
+    case "releaseLease":
+      return add(hash, `${command.lease}${command.renewals}.${command.attachments}`);
     default:
       add(hash, command.key);
   }

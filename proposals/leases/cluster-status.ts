@@ -1,5 +1,6 @@
 /** The state of this replica and its cluster that leases depend on. The other files of this folder do not use the context. */
 import { isVoter } from "../../protocol/chain.ts";
+import { FIRST_RELEASE_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, LeaseId, ReplicaId } from "../../protocol/types.ts";
@@ -28,6 +29,7 @@ export type ClusterStatus = {
   supportsLongLeases(): boolean;
   /** @throws EpoxyError notReady in a cluster of an older format */
   assertSupportsLongLeases(): void;
+  supportsRelease(): boolean;
   /** Reads the store. @throws EpoxyError notReady during a snapshot transfer */
   assertHasData(): Promise<void>;
   /** What the id of every lease of this cluster starts with. */
@@ -54,6 +56,7 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
     assertSupportsLeases: () => assertFormat(ctx, LEASE_FORMAT, "leases"),
     supportsLongLeases: () => clusterFormat(ctx) >= LONG_LEASE_FORMAT,
     assertSupportsLongLeases: () => assertFormat(ctx, LONG_LEASE_FORMAT, "TTLs of more than an hour"),
+    supportsRelease: () => clusterFormat(ctx) >= FIRST_RELEASE_FORMAT,
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire() {

@@ -8,7 +8,10 @@ import type { LeaseCounts } from "./counts.ts";
 import type { ExpiryClock } from "./expiry-clock.ts";
 import type { LeaseWatch } from "./lease-watch.ts";
 import type { LeaseScan } from "./scan.ts";
-import { PROBE_RENEWALS, withoutKeys } from "./unused.ts";
+import { type Candidate, releaseIfUnused } from "./unused.ts";
+
+/** No lease has this many renewals, so an `endLease` that expects them only reports whether the lease exists. */
+const PROBE_RENEWALS = Number.MAX_SAFE_INTEGER;
 
 export type Expiry = {
   /** Handles everything that is due, so no backlog builds up at any rate that the cluster can commit. */
@@ -17,8 +20,8 @@ export type Expiry = {
   deleteAllKeys(lease: LeaseId): Promise<true>;
 };
 
-type Dependencies = Pick<Ports, "store" | "limits"> & {
-  readonly cluster: Pick<ClusterStatus, "role" | "supportsLeases" | "mayExpire" | "turnMs" | "assertHasData">;
+type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
+  readonly cluster: Pick<ClusterStatus, "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData">;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: LeaseWatch;
   readonly scan: LeaseScan;
@@ -68,21 +71,12 @@ function overdue({ limits, cluster, expiryClock, watch }: Dependencies): readonl
 async function releaseUnused(parts: Dependencies): Promise<void> {
   const { limits, cluster, expiryClock, watch, scan } = parts;
   const nowMs = expiryClock.elapsedMs();
-  const due = scan.takeKeyless(limits.leaseCommandsTogether).flatMap((lease): EndLease[] => {
+  const due = scan.takeKeyless(limits.leaseCommandsTogether).flatMap((lease): Candidate[] => {
     const timer = watch.live.get(lease);
     const isDue = timer !== undefined && nowMs - timer.sinceMs >= limits.unusedLeaseMs;
-    return isDue ? [{ kind: "endLease", lease, renewals: timer.renewals }] : [];
+    return isDue ? [{ lease, renewals: timer.renewals }] : [];
   });
-  if (due.length === 0 || !cluster.mayExpire()) return;
-  const unused = await withoutKeys(
-    parts,
-    due.map(({ lease }) => lease),
-    fixedLimits.timeoutDefaultMs,
-  );
-  await proposeEnds(
-    parts,
-    due.filter(({ lease }) => unused.includes(lease)),
-  );
+  if (due.length > 0 && cluster.mayExpire()) await releaseIfUnused(parts, due, fixedLimits.timeoutDefaultMs);
 }
 
 /** Rereads the records first, because another process may have executed a renewal or an `endLease`. */

@@ -30,6 +30,8 @@ export type LeaseWatch = {
   readonly longByShard: ReadonlyMap<string, ReadonlySet<LeaseId>>;
   /** The number of long leases in `live`, or that of the others. */
   count(isLong: boolean): number;
+  /** Step 29a: whether short leases take half of their limit. */
+  areShortScarce(): boolean;
   /** Leases that appear to be expired or revoked, and may have keys left. */
   readonly ended: ReadonlyMap<LeaseId, EndedLease>;
   /** Updates the timers from the grants, renewals and revocations that this process executes. */
@@ -79,6 +81,7 @@ export function createLeaseWatch(expiryClock: Omit<ExpiryClock, "tick">, limits:
     live,
     longByShard,
     count: (isLong) => (isLong ? longCount : live.size - longCount),
+    areShortScarce: () => live.size - longCount >= limits.leasesMax / 2,
     ended,
     onExecuted({ writes }) {
       if (!expiryClock.isStarted()) return;

@@ -14,15 +14,21 @@ import type { LeaseWatch } from "./lease-watch.ts";
 import { assertStoresLeases } from "./permissions.ts";
 import type { Renewals } from "./renewals.ts";
 import type { LeaseScan } from "./scan.ts";
-import { FOR_KEY_MARK, isForKey, withoutKeys } from "./unused.ts";
+import { FOR_KEY_MARK, isForKey, releaseIfUnused } from "./unused.ts";
+
+/** Step 29b: the share by which grants that replace a lease may exceed its limit. */
+const RESERVE_SHARE = 0.1;
 
 export type LeaseApi = Pick<Replica, "grantLease" | "renewLease" | "endLease" | "releaseLease" | "lease" | "leases" | "leaseKeys">;
 
 type Dependencies = Pick<Ports, "store" | "clock" | "random" | "limits"> & {
   readonly permissions: Ports["permissions"];
-  readonly cluster: Pick<ClusterStatus, "assertSupportsLeases" | "assertSupportsLongLeases" | "assertHasData" | "leasePrefix">;
+  readonly cluster: Pick<
+    ClusterStatus,
+    "assertSupportsLeases" | "assertSupportsLongLeases" | "supportsRelease" | "assertHasData" | "leasePrefix"
+  >;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
-  readonly watch: Pick<LeaseWatch, "live">;
+  readonly watch: Pick<LeaseWatch, "live" | "areShortScarce">;
   readonly scan: Pick<LeaseScan, "isAtLeaseLimit">;
   readonly expiry: Pick<Expiry, "deleteAllKeys">;
   readonly renewals: Renewals;
@@ -45,8 +51,8 @@ export function createLeaseApi(parts: Dependencies): LeaseApi {
 }
 
 async function grantLease(parts: Dependencies, input: Parameters<Replica["grantLease"]>[0]): ReturnType<Replica["grantLease"]> {
-  const { random, limits, cluster, scan, propose } = parts;
-  const { ttlMs, forKey = false, ...rest } = input;
+  const { limits, cluster, propose } = parts;
+  const { ttlMs, forKey = false, replaces, ...rest } = input;
   cluster.assertSupportsLeases();
   const [min, max] = [limits.leaseTtlMsMin, fixedLimits.leaseTtlMsMax];
   if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max) {
@@ -56,20 +62,35 @@ async function grantLease(parts: Dependencies, input: Parameters<Replica["grantL
   }
   const isLong = isLongTtl(ttlMs, limits);
   if (isLong) cluster.assertSupportsLongLeases();
-  if (await scan.isAtLeaseLimit(isLong)) {
-    const problem = isLong
-      ? `${limits.longLeasesMax} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
-      : `${limits.leasesMax} leases already: a process needs only one for all its keys`;
-    throw new EpoxyError("overloaded", `there are ${problem}`);
-  }
-  const mark = forKey ? FOR_KEY_MARK : "";
-  const lease = `${cluster.leasePrefix()}${mark}${random.id().slice(CLUSTER_DIGITS).slice(mark.length)}` as LeaseId;
+  await checkQuota(parts, isLong, forKey ? replaces : undefined);
+  const lease = drawId(parts, forKey);
   const { outcome } = await propose({ ...rest, commands: [{ kind: "grantLease", lease, ttlMs }] });
   if (outcome.kind !== "results") throw new EpoxyError(outcome.kind, "this Idempotency-Key was used for another request, or is too old");
   const [result] = outcome.results;
   // A retry gets the lease of the first attempt.
   assert(result?.kind === "leaseGranted", "a grant of a lease has another result");
   return { lease: result.lease, ttlMs: result.ttlMs };
+}
+
+/** Step 2. */
+function drawId(parts: Dependencies, forKey: boolean): LeaseId {
+  const mark = forKey ? FOR_KEY_MARK : "";
+  const id = `${parts.cluster.leasePrefix()}${mark}${parts.random.id().slice(CLUSTER_DIGITS + mark.length)}` as LeaseId;
+  return isForKey(id) === forKey ? id : drawId(parts, forKey);
+}
+
+/** Steps 25 and 29b. @throws EpoxyError overloaded, with a `reason` by which clients tell it from load shedding */
+async function checkQuota(parts: Dependencies, isLong: boolean, replaces: LeaseId | undefined): Promise<void> {
+  const { limits, cluster, scan } = parts;
+  const max = isLong ? limits.longLeasesMax : limits.leasesMax;
+  const old = replaces !== undefined && isForKey(replaces) && cluster.supportsRelease() ? await lease(parts, replaces) : null;
+  const reserve = old !== null && isLongTtl(old.ttlMs, limits) === isLong ? Math.ceil(RESERVE_SHARE * max) : 0;
+  if (!(await scan.isAtLeaseLimit(isLong, max + reserve))) return;
+  const problem = isLong
+    ? `${max} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
+    : `${max} leases already: a process needs only one for all its keys`;
+  const remedy = cluster.supportsRelease() ? "" : ". Unused leases are released only after epoxy members upgrade";
+  throw new EpoxyError("overloaded", `there are ${problem}${remedy}`, { reason: "leaseLimit" });
 }
 
 async function renewLease(
@@ -103,12 +124,13 @@ async function endLease(
   return outcome.kind === "results" && outcome.results[0]?.kind === "leaseEnded";
 }
 
-/** Step 29. */
-async function releaseLease(parts: Dependencies, { lease, timeoutMs }: Parameters<Replica["releaseLease"]>[0]): Promise<boolean> {
-  const { clock } = parts;
-  const deadlineMs = clock.monotonicMs() + timeoutMs;
-  if (!isForKey(lease) || (await withoutKeys(parts, [lease], timeoutMs)).length === 0) return false;
-  return endLease(parts, { lease, timeoutMs: Math.max(1, deadlineMs - clock.monotonicMs()) });
+/** Steps 29 and 29a. */
+async function releaseLease(parts: Dependencies, input: Parameters<Replica["releaseLease"]>[0]): Promise<boolean> {
+  const { lease: id, keepShort = false, timeoutMs } = input;
+  if (!isForKey(id)) return false;
+  parts.cluster.assertSupportsLeases();
+  if (keepShort && !parts.watch.areShortScarce() && !isLongTtl((await lease(parts, id))?.ttlMs ?? 0, parts.limits)) return false;
+  return (await releaseIfUnused(parts, [{ lease: id }], timeoutMs)) > 0;
 }
 
 async function lease(parts: Dependencies, id: LeaseId): Promise<Lease | null> {

@@ -31,7 +31,9 @@ export async function refuseUnstorableLeases(
  */
 async function maintainsExistingLeases(store: Ports["store"], commands: readonly Command[]): Promise<boolean> {
   if (commands.every(({ kind }) => kind === "deleteLeased")) return true;
-  const leases = commands.flatMap((command) => (command.kind === "renewLease" || command.kind === "endLease" ? [command.lease] : []));
+  const leases = commands.flatMap((command) =>
+    command.kind === "renewLease" || command.kind === "endLease" || command.kind === "releaseLease" ? [command.lease] : [],
+  );
   // Renewals of several clients share a proposal, so one expired lease must not fail the others.
   return leases.length === commands.length && (await store.read("lease", leases)).some((lease) => lease !== null);
 }

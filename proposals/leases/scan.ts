@@ -15,16 +15,16 @@ export type LeaseScan = {
    * and those that existed before this process started.
    */
   scanNext(): Promise<void>;
-  /** Step 30: some of the long leases for one key of which the last scan found no key. Each is returned once for a scan. */
+  /** Step 30: some of the long or scarce leases for one key of which the last scan found no key. Each is returned once for a scan. */
   takeKeyless(count: number): LeaseId[];
   /** Reads the records of the leases that this process does not know yet. */
   loadUnknown(leases: ReadonlySet<LeaseId>): Promise<void>;
   /**
-   * Whether the cluster has reached its limit of long leases, or that of the others. The count in memory includes leases that another
+   * Whether the cluster has `max` long leases, or as many of the others. The count in memory includes leases that another
    * process has removed since the last scan, so at the limit one page of them is checked against the store. Live leases move to the back,
    * and the next call checks the next page.
    */
-  isAtLeaseLimit(isLong: boolean): Promise<boolean>;
+  isAtLeaseLimit(isLong: boolean, max: number): Promise<boolean>;
 };
 
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
@@ -73,7 +73,8 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
         if (ids.length === page.limit && last !== undefined) cursor = { phase, after: last };
         else if (phase === "leases") {
           for (const id of unseen) if (watch.live.has(id)) watch.markMissing(id);
-          unseen = new Set([...watch.longByShard.values()].flatMap((shard) => [...shard].filter(isForKey)));
+          const swept = watch.areShortScarce() ? [watch.live.keys()] : [...watch.longByShard.values()];
+          unseen = new Set(swept.flatMap((some) => [...some].filter(isForKey)));
           keyCounts.retain(watch.live);
           cursor = { phase: "keys", after: null };
         } else {
@@ -86,7 +87,7 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
     },
     takeKeyless: (count) => keyless.splice(-count),
     loadUnknown: (leases) => loadUnknown(parts, leases),
-    isAtLeaseLimit: (isLong) => isAtLeaseLimit(parts, isLong),
+    isAtLeaseLimit: (isLong, max) => isAtLeaseLimit(parts, isLong, max),
   };
 }
 
@@ -100,8 +101,7 @@ async function loadUnknown({ store, watch }: Dependencies, leases: ReadonlySet<L
   }
 }
 
-async function isAtLeaseLimit({ store, limits, watch }: Dependencies, isLong: boolean): Promise<boolean> {
-  const max = isLong ? limits.longLeasesMax : limits.leasesMax;
+async function isAtLeaseLimit({ store, limits, watch }: Dependencies, isLong: boolean, max: number): Promise<boolean> {
   if (watch.count(isLong) < max) return false;
   const page: LeaseId[] = [];
   for (const [id, { ttlMs }] of watch.live) if (isLongTtl(ttlMs, limits) === isLong && page.push(id) === limits.pageEntriesMax) break;

@@ -11,7 +11,7 @@ import { purgesTombstones } from "../../protocol/format.ts";
 import { covers } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
-import { ENDED_LEASE, isEnded } from "../../protocol/leases.ts";
+import { ENDED_LEASE, isEnded, isLaterLease } from "../../protocol/leases.ts";
 import type { CommittedInstance, PeerReply, PeerReplyOf, PeerRequest, ReplyHeader } from "../../protocol/messages.ts";
 import { idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, Frontier, InstanceId, ReplicaId, TransferRecord, Write } from "../../protocol/types.ts";
@@ -278,7 +278,7 @@ function isNewer(write: Write, tx: Transaction): boolean {
   if (write.kind === "row") return write.record.stampMs > (tx.get("row", write.id)?.stampMs ?? -1);
   if (write.kind === "lease") {
     const known = tx.get("lease", write.id);
-    return known === null || (!isEnded(known) && write.record.renewals > known.renewals);
+    return known === null || (!isEnded(known) && isLaterLease(write.record, known));
   }
   return true;
 }

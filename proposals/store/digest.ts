@@ -27,7 +27,9 @@ const LEASE = "\xff\xff\xff\xffl";
 
 /** The same for a lease. One that has ended counts as absent. */
 export function hashOfLease(id: string, lease: LeaseState | null): string {
-  return lease === null || isEnded(lease) ? "" : hash("sha256", `${LEASE}${id} ${lease.ttlMs} ${lease.renewals}`, "binary");
+  if (lease === null || isEnded(lease)) return "";
+  const attachments = lease.attachments === undefined ? "" : ` ${lease.attachments}`;
+  return hash("sha256", `${LEASE}${id} ${lease.ttlMs} ${lease.renewals}${attachments}`, "binary");
 }
 
 /** Four parts of 32 bits, the highest first. Each may exceed 32 bits or be negative until `digestOfSum` combines them. */

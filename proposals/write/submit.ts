@@ -93,7 +93,9 @@ export async function submitBatch(
         await loadIdentity(ctx);
         break;
       case "tooManyConflicts":
-        throw new EpoxyError("overloaded", "too many proposals on these keys are unfinished: try again in a moment; nothing was proposed");
+        throw new EpoxyError("overloaded", "too many proposals on these keys are unfinished: try again in a moment; nothing was proposed", {
+          reason: "busyKeys",
+        });
       case "noClients":
         break;
       case "staleEpoch":

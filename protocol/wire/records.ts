@@ -13,6 +13,7 @@ import type {
   IndexRecord,
   InstanceRecord,
   KeyState,
+  LeaseState,
   RecordKind,
   Records,
   ReplicaState,
@@ -28,7 +29,7 @@ import * as format from "./generated/format-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
 import * as v2 from "./generated/records-v2.ts";
-import { asLeased, asNoted, changeFromWire, changeToWire } from "./v1-state.ts";
+import { asLeased, asNoted, changeFromWire, changeToWire, isCounting } from "./v1-state.ts";
 import { payloadFromWire, payloadToWire } from "./v1-values.ts";
 
 const FORMAT = 1;
@@ -46,7 +47,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   index: { write: writeIndex, read: readIndex },
   value: { write: writeValue, read: readValue },
   row: withFirstByte({ write: v1.writeIdempotencyRow, read: v1.readIdempotencyRow }),
-  lease: withFirstByte({ write: v1.writeLeaseState, read: v1.readLeaseState }),
+  lease: { write: writeLease, read: readLease },
   bucket: withFirstByte({ write: v1.writeBucketState, read: readBucket }),
   replica: withFirstByte({ write: v1.writeReplicaState, read: (bc) => v1.readReplicaState(bc) as ReplicaState }),
   chain: { write: writeChain, read: readChain },
@@ -168,6 +169,19 @@ function readValue(bc: bare.ByteCursor): KeyState {
   if (first === 3) return v1.readNotedKeyState(bc);
   if (first !== 1 && first !== 2) bare.malformed(bc, "unknown record format");
   return first === 1 ? v1.readKeyState(bc) : v1.readLeasedKeyState(bc);
+}
+
+/** Only a lease that counts its attachments has record format 2. */
+function writeLease(bc: bare.ByteCursor, lease: LeaseState): void {
+  bare.writeU8(bc, isCounting(lease) ? 2 : 1);
+  if (isCounting(lease)) v1.writeCountingLeaseState(bc, lease);
+  else v1.writeLeaseState(bc, lease);
+}
+
+function readLease(bc: bare.ByteCursor): LeaseState {
+  const first = bare.readU8(bc);
+  if (first !== 1 && first !== 2) bare.malformed(bc, "unknown record format");
+  return first === 1 ? v1.readLeaseState(bc) : v1.readCountingLeaseState(bc);
 }
 
 function readBucket(bc: bare.ByteCursor): BucketState {

@@ -2,7 +2,7 @@
 import { assert, InvariantViolation, unreachable } from "../assert.ts";
 import { bucketName } from "../conflict.ts";
 import { MalformedError } from "../errors.ts";
-import type { Change, Key, KeyState, LeaseId, Write } from "../types.ts";
+import type { Change, Key, KeyState, LeaseId, LeaseState, Write } from "../types.ts";
 import type * as v1 from "./generated/v1.ts";
 import { isBucket } from "./v1-values.ts";
 
@@ -14,6 +14,11 @@ export function asLeased({ value, version, lease }: KeyState): v1.LeasedKeyState
 /** The state of a key with a `note` field, which cluster formats before 5 do not have. Null for any other key. */
 export function asNoted({ value, version, note }: KeyState): v1.NotedKeyState | null {
   return note === undefined ? null : { value, version, note };
+}
+
+/** Whether the lease counts its attachments, which none does before cluster format 8. */
+export function isCounting(lease: LeaseState | null): lease is v1.CountingLeaseState {
+  return lease?.attachments !== undefined;
 }
 
 export function writeFromWire(write: v1.StateWrite): Write {
@@ -32,6 +37,7 @@ export function writeFromWire(write: v1.StateWrite): Write {
     case "NotedValueWrite":
       return { kind: "value", id: write.val.key, record: write.val.state };
     case "LeaseWrite":
+    case "CountingLeaseWrite":
       return { kind: "lease", id: write.val.lease, record: write.val.state };
     default:
       return unreachable(write);
@@ -50,6 +56,7 @@ export function writeToWire(write: Write): v1.StateWrite {
         : { tag: "LeasedValueWrite", val: { key, state: leased } };
     }
     case "lease":
+      if (isCounting(write.record)) return { tag: "CountingLeaseWrite", val: { lease: write.id as LeaseId, state: write.record } };
       return { tag: "LeaseWrite", val: { lease: write.id as LeaseId, state: write.record } };
     case "row":
       return { tag: "RowWrite", val: { key: write.id, row: write.record } };

@@ -43,6 +43,8 @@ function commandWeight(command: Command): number {
     case "renewLease":
     case "endLease":
       return LEASE_BYTES + 8;
+    case "releaseLease":
+      return LEASE_BYTES + 16;
     case "deleteLeased":
       return command.key.length + LEASE_BYTES;
     default:

@@ -285,6 +285,7 @@ export function commandToJson(command: Command): unknown {
     case "grantLease":
     case "renewLease":
     case "endLease":
+    case "releaseLease":
       return { ...command };
     default:
       return unreachable(command);

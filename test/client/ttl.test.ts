@@ -40,7 +40,7 @@ test("the key outlives its TTL and then expires, unless a later put replaces the
   paths.length = 0;
   await sleep(ttlMs - 500);
   assert.deepEqual(
-    paths.filter((path) => !path.endsWith("/release")),
+    paths.filter((path) => !path.includes("/release")),
     [],
     "nothing is renewed",
   );
@@ -131,12 +131,12 @@ test("a token that is limited to a prefix gives its own keys a TTL, and leaves n
   assert.equal(await client.get("team/k"), null);
 });
 
-test("a put that replaces a TTL releases the previous lease, unless that has a holder or another key", async (t) => {
+test("a put that replaces a TTL releases the previous long lease, unless that has a holder or another key", async (t) => {
   const { client, connect, leases } = await start(t);
   const weekMs = 7 * 24 * 3_600_000;
   for (const next of [weekMs, weekMs, ttlMs, weekMs]) await client.put("k", "v", { ttlMs: next });
   await client.put("k", "v", { ttlMs: weekMs, idempotencyKey: "once" });
-  await sleep(1_000);
+  await sleep(goneMs);
   assert.equal(await leases(), 1);
   await assert.rejects(client.put("k", "w", { ttlMs, ifAbsent: true }), { code: "preconditionFailed" });
 
@@ -155,7 +155,7 @@ test("a client that is closed right after a put still releases the previous leas
   const { connect, leases } = await start(t);
   for (let i = 0; i < 3; i++) {
     const client = connect(1);
-    await client.put("k", "v", { ttlMs: 60_000 });
+    await client.put("k", "v", { ttlMs: 86_400_000 });
     await client.close();
   }
   assert.equal(await leases(), 1);
@@ -164,7 +164,7 @@ test("a client that is closed right after a put still releases the previous leas
 test("a put with a TTL works with a server that knows neither forKey nor the release", async (t) => {
   const { urlOf } = await virtualDatacenters(t, {}, (app) =>
     app.addHook("preHandler", async ({ url, body }, reply) => {
-      if (url.endsWith("/release")) return reply.callNotFound();
+      if (url.includes("/release")) return reply.callNotFound();
       if (url === "/v1/leases") onlyFields(body, ["ttlMs"], "the body");
     }),
   );

@@ -15,6 +15,7 @@ const absent: Expectation = { kind: "oneOf", values: [null] };
 const grant = (lease: LeaseId): Command => ({ kind: "grantLease", lease, ttlMs: 5_000 });
 const renew = (lease: LeaseId): Command => ({ kind: "renewLease", lease });
 const end = (lease: LeaseId, renewals: number | null): Command => ({ kind: "endLease", lease, renewals });
+const release = (attachments: number | null, renewals = 0): Command => ({ kind: "releaseLease", lease: l, renewals, attachments });
 const attach = (lease: LeaseId, value: string, expect: Expectation | null = null) =>
   ({ kind: "attach", key: key("k"), lease, expect, value: bytes(value) }) as const;
 const remove = (lease: LeaseId): Command => ({ kind: "deleteLeased", key: key("k"), lease });
@@ -45,6 +46,14 @@ describe("step 4: lease commands", () => {
       "leaseNotFound",
     ]);
     assert.deepEqual(kinds(view, grant(m), renew(m), end(m, null)), ["leaseGranted", "leaseRenewed", "leaseEnded"]);
+  });
+
+  test("a release ends a lease only with its present counts, and an attachment that fails does not count", () => {
+    const view = testView();
+    assert.equal(kinds(view, grant(l), attach(l, "v"), release(0)).at(-1), "leaseRenewed");
+    run(view, { kind: "txn", checks: [], commands: [attach(l, "v"), attach(l, "v", absent)] }, attach(l, "v"), renew(l));
+    assert.deepEqual(kinds(view, release(null, 1), release(0, 1), release(1, 0)), Array(3).fill("leaseRenewed"));
+    assert.deepEqual(kinds(view, release(1, 1), attach(l, "v")), ["leaseEnded", "leaseNotFound"]);
   });
 
   test("an attached key names its lease, also after an add, and not after another write", () => {
@@ -87,6 +96,7 @@ test("step 5: renewals and attachments commute, and both are ordered against the
   assert.equal(conflict(elsewhere, attach(l, "v")), false);
   assert.equal(conflict({ kind: "txn", checks: [], commands: [elsewhere] }, renew(l)), false);
   for (const one of [renew(l), attach(l, "v"), end(l, null), grant(l)]) assert.equal(conflict(end(l, 0), one), true);
+  for (const one of [renew(l), attach(l, "v"), release(null)]) assert.equal(conflict(release(0), one), true);
   assert.equal(conflict(remove(l), set("v")), true);
   assert.equal(conflict(end(l, 0), renew(m)), false);
 });

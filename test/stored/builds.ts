@@ -69,7 +69,9 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     await cluster.replica(1).changeVoters([1, 2, 3, 4] as ReplicaId[], { timeoutMs: 15_000 });
     assert.equal((await four.client.get("text"))?.value, "new");
     await until("all hold the same", async () => new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1);
+    const { format } = cluster.replica(1).report();
     if (one.store.database === "Redis") await movesNames(cluster, one);
+    if (format >= 7) await releasesLease(one, format >= 8 ? 1 : undefined);
   });
 
   test(`${name}: a cluster begins from its backup`, async (t) => {
@@ -91,6 +93,14 @@ async function hasDeletedValuesAndCounts({ url, client, store }: SimDatacenter):
   assert.deepEqual([unwatched.value, leased.value, leased.lease.length, watched.value], ["was here", "ended", 32, "1"]);
   const { lease } = await client.get("for a week");
   assert.equal((await store.read("counts", [lease.slice(-2)]))[0].counts[0].lease, lease);
+}
+
+async function releasesLease({ client, store }: SimDatacenter, attachments: number | undefined): Promise<void> {
+  const { lease } = await client.get("for a week");
+  assert.equal((await store.read("lease", [lease]))[0].attachments, attachments);
+  assert.equal(await client.revokeLease(lease, { ifUnused: true }), false);
+  await client.delete("for a week");
+  assert.equal(await client.revokeLease(lease, { ifUnused: true }), true);
 }
 
 async function tokenBaseAt({ client }: SimDatacenter): Promise<number> {

@@ -104,6 +104,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   variant("grantLease", { lease: anyLeaseId, ttlMs: anyUint }),
   variant("renewLease", { lease: anyLeaseId }),
   variant("endLease", { lease: anyLeaseId, renewals: orNull(anyUint) }),
+  variant("releaseLease", { lease: anyLeaseId, renewals: anyUint, attachments: orNull(anyUint) }),
   variant("deleteLeased", { key: anyKey, lease: anyLeaseId }),
 );
 /** Characters up to 255, which an HTTP header can carry. */
@@ -143,7 +144,10 @@ export const anyOutcome: fc.Arbitrary<EntryOutcome> = fc.oneof(
 const leasedState = struct<Required<Omit<KeyState, "note">>>({ value: anyBytes, version: anyUint, lease: anyLeaseId });
 const notedState = struct<Required<Omit<KeyState, "lease">>>({ value: maybeBytes, version: anyUint, note: anyUint });
 const anyKeyState: fc.Arbitrary<KeyState> = fc.oneof(struct<KeyState>({ value: maybeBytes, version: anyUint }), leasedState, notedState);
-const anyLease = struct<LeaseState>({ ttlMs: anyUint, renewals: anyUint });
+const anyLease = fc.oneof(
+  struct<LeaseState>({ ttlMs: anyUint, renewals: anyUint }),
+  struct<LeaseState>({ ttlMs: anyUint, renewals: anyUint, attachments: anyUint }),
+);
 const anyIdempotencyRecord = struct<IdempotencyRecord>({
   fingerprint: hex64,
   stampMs: anyUint,

@@ -281,6 +281,11 @@ export const purgeReplies: readonly PeerReply[] = [
     cursor: null,
   },
 ];
+/** Of format 8 of the cluster. */
+const releases = [null, 2].map((attachments) => ({ kind: "releaseLease", lease, renewals: 1, attachments }));
+const countingLease = { ttlMs: 15_000, renewals: 1, attachments: 2 };
+export const releaseRequest: PeerRequest = { ...leaseRequest, value: { seq: 1, entries: [{ commands: releases, idempotency: null }] } };
+export const releaseChange: Change = { instance: id(1, 1010), writes: [{ kind: "lease", id: lease, record: countingLease }] };
 export const leaseReplies: readonly PeerReply[] = [
   { kind: "kvValue", value: bytes(0), version: 200, lease },
   {
@@ -352,7 +357,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
     { value: bytes(49), version: 1_001, note: 1_000 },
     { value: null, version: 1_002, note: 20 },
   ],
-  lease: [{ ttlMs: 15_000, renewals: 300 }],
+  lease: [{ ttlMs: 15_000, renewals: 300 }, countingLease],
   row: [idempotencyRecord],
   bucket: [{ closed: true }],
   replica: [

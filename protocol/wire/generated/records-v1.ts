@@ -844,6 +844,31 @@ export function writeForgetCommand(bc: bare.ByteCursor, x: ForgetCommand): void 
     bare.writeUintSafe(bc, x.version)
 }
 
+/**
+ * Only if the lease still has both numbers. No attachments: the lease only begins to count them (spec/LEASES.md step 29).
+ */
+export type ReleaseLeaseCommand = {
+    readonly kind: "releaseLease"
+    readonly lease: LeaseId
+    readonly renewals: number
+    readonly attachments: number | null
+}
+
+export function readReleaseLeaseCommand(bc: bare.ByteCursor): ReleaseLeaseCommand {
+    return {
+        kind: "releaseLease",
+        lease: readLeaseId(bc),
+        renewals: bare.readUintSafe(bc),
+        attachments: read1(bc),
+    }
+}
+
+export function writeReleaseLeaseCommand(bc: bare.ByteCursor, x: ReleaseLeaseCommand): void {
+    writeLeaseId(bc, x.lease)
+    bare.writeUintSafe(bc, x.renewals)
+    write1(bc, x.attachments)
+}
+
 export type Command =
     | SetCommand
     | CheckAndSetCommand
@@ -860,6 +885,7 @@ export type Command =
     | AddWithinCommand
     | AboveCommand
     | ForgetCommand
+    | ReleaseLeaseCommand
 
 export function readCommand(bc: bare.ByteCursor): Command {
     const offset = bc.offset
@@ -895,6 +921,8 @@ export function readCommand(bc: bare.ByteCursor): Command {
             return readAboveCommand(bc)
         case 14:
             return readForgetCommand(bc)
+        case 15:
+            return readReleaseLeaseCommand(bc)
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -977,6 +1005,11 @@ export function writeCommand(bc: bare.ByteCursor, x: Command): void {
         case "forget": {
             bare.writeU8(bc, 14)
             writeForgetCommand(bc, x)
+            break
+        }
+        case "releaseLease": {
+            bare.writeU8(bc, 15)
+            writeReleaseLeaseCommand(bc, x)
             break
         }
     }
@@ -1841,6 +1874,46 @@ export function writeNotedValueWrite(bc: bare.ByteCursor, x: NotedValueWrite): v
     writeNotedKeyState(bc, x.state)
 }
 
+/**
+ * As LeaseState, for a lease that counts its attachments. As a stored record it follows the byte 2.
+ */
+export type CountingLeaseState = {
+    readonly ttlMs: number
+    readonly renewals: number
+    readonly attachments: number
+}
+
+export function readCountingLeaseState(bc: bare.ByteCursor): CountingLeaseState {
+    return {
+        ttlMs: bare.readUintSafe(bc),
+        renewals: bare.readUintSafe(bc),
+        attachments: bare.readUintSafe(bc),
+    }
+}
+
+export function writeCountingLeaseState(bc: bare.ByteCursor, x: CountingLeaseState): void {
+    bare.writeUintSafe(bc, x.ttlMs)
+    bare.writeUintSafe(bc, x.renewals)
+    bare.writeUintSafe(bc, x.attachments)
+}
+
+export type CountingLeaseWrite = {
+    readonly lease: LeaseId
+    readonly state: CountingLeaseState
+}
+
+export function readCountingLeaseWrite(bc: bare.ByteCursor): CountingLeaseWrite {
+    return {
+        lease: readLeaseId(bc),
+        state: readCountingLeaseState(bc),
+    }
+}
+
+export function writeCountingLeaseWrite(bc: bare.ByteCursor, x: CountingLeaseWrite): void {
+    writeLeaseId(bc, x.lease)
+    writeCountingLeaseState(bc, x.state)
+}
+
 export type StateWrite =
     | { readonly tag: "ValueWrite"; readonly val: ValueWrite }
     | { readonly tag: "RowWrite"; readonly val: RowWrite }
@@ -1848,6 +1921,7 @@ export type StateWrite =
     | { readonly tag: "LeasedValueWrite"; readonly val: LeasedValueWrite }
     | { readonly tag: "LeaseWrite"; readonly val: LeaseWrite }
     | { readonly tag: "NotedValueWrite"; readonly val: NotedValueWrite }
+    | { readonly tag: "CountingLeaseWrite"; readonly val: CountingLeaseWrite }
 
 export function readStateWrite(bc: bare.ByteCursor): StateWrite {
     const offset = bc.offset
@@ -1865,6 +1939,8 @@ export function readStateWrite(bc: bare.ByteCursor): StateWrite {
             return { tag: "LeaseWrite", val: readLeaseWrite(bc) }
         case 5:
             return { tag: "NotedValueWrite", val: readNotedValueWrite(bc) }
+        case 6:
+            return { tag: "CountingLeaseWrite", val: readCountingLeaseWrite(bc) }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -1902,6 +1978,11 @@ export function writeStateWrite(bc: bare.ByteCursor, x: StateWrite): void {
         case "NotedValueWrite": {
             bare.writeU8(bc, 5)
             writeNotedValueWrite(bc, x.val)
+            break
+        }
+        case "CountingLeaseWrite": {
+            bare.writeU8(bc, 6)
+            writeCountingLeaseWrite(bc, x.val)
             break
         }
     }

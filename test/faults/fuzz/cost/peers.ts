@@ -9,7 +9,14 @@ import { buildPeerApp } from "../../../../server/peers/port.ts";
 import { fakePeerDeps } from "../../../server/fake-replica.ts";
 import { virtualClock } from "../../../support/virtual-clock.ts";
 import { createMemoryCluster, type MemoryCluster } from "../../../support/virtual-cluster.ts";
-import { leaseRequest, listedRequest, purgeRequest, requestExamples, withinRequest } from "../../../support/wire-examples.ts";
+import {
+  leaseRequest,
+  listedRequest,
+  purgeRequest,
+  releaseRequest,
+  requestExamples,
+  withinRequest,
+} from "../../../support/wire-examples.ts";
 import { addStoreLatency, type Ending, LARGE_KEY, restoreKeys } from "./datacenter.ts";
 import type { Outcome, Target } from "./search.ts";
 import { isRecord, mapFields } from "./shapes.ts";
@@ -35,7 +42,7 @@ export async function peerTargets(t: Ending): Promise<Target[]> {
     return { outputBytes: rawPayload.length, kind: isBroken || statusCode === 500 ? "crashed" : isRefused ? "refused" : "served" };
   }
 
-  const examples = [...Object.values(requestExamples), leaseRequest, listedRequest, withinRequest, purgeRequest];
+  const examples = [...Object.values(requestExamples), leaseRequest, listedRequest, withinRequest, purgeRequest, releaseRequest];
   return Object.keys(requestExamples).map((kind) => ({
     name: `peer ${kind}`,
     seeds: examples

@@ -15,6 +15,7 @@ export const leases: Actor = async (work) => {
   const [checkExpiry, checkLong] = await Promise.all([
     keysWithTtl(work),
     keysForAWeek(work),
+    rewritesDuringReleases(work),
     lane("short", 4_000, 3),
     lane("long", 60_000, 100),
   ]);
@@ -158,3 +159,23 @@ const keysForAWeek: Actor = async (work) => {
     await insist(stack, () => client.deletePrefix(`${work.prefix}week/`));
   };
 };
+
+/** LEASES L9: one client replaces a key's TTL, which releases its lease, while another writes with that lease. */
+async function rewritesDuringReleases(work: Work): Promise<void> {
+  const { stack, rng } = work;
+  const key = `${work.prefix}week/rewritten`;
+  let exists = false;
+  while (await work.rest(1_000)) {
+    const read = await attempt(work.client().get(key));
+    if (read.status !== "ok") continue;
+    if (exists && read.value === null) return stack.violation(`${key} is gone, although each of its writes had a TTL of a week`);
+    const sinceStartMs = stack.runtime.stopwatch();
+    if ((await attempt(work.client().put(key, "extended", { ttlMs: WEEK_MS }))).status !== "ok") continue;
+    exists = true;
+    if (read.value === null) continue;
+    // The release begins now, and takes about as long as the put.
+    await stack.runtime.sleep(rng.next() * Math.min(500, sinceStartMs()));
+    const rewritten = await attempt(work.client().put(key, "edited", { lease: read.value.lease }));
+    stack.count(`rewrite during a release: ${rewritten.status}`);
+  }
+}
