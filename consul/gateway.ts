@@ -13,6 +13,7 @@ import { createChanges } from "./cluster/changes.ts";
 import { connect } from "./cluster/epoxy.ts";
 import { createLockIndex } from "./cluster/lock-index.ts";
 import { createQueries } from "./cluster/queries.ts";
+import { createReads } from "./cluster/reads.ts";
 import { createReaper } from "./cluster/reaper.ts";
 import { createSessions } from "./cluster/sessions.ts";
 import { createSnapshots } from "./cluster/snapshots.ts";
@@ -62,7 +63,7 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
   const deps: RouteDeps = {
     ...{ epoxy, changes, queries, datacenter, node },
     sessions: createSessions({ epoxy, changes, index, reaper }, capacity.sessions),
-    readPrefix: createSnapshots(epoxy, changes, onFence),
+    ...createReads(epoxy, changes, index, createSnapshots(epoxy, changes, onFence)),
     authenticate: createAuthenticator(app, createTokenCache(epoxy, changes), anonymous),
   };
 

@@ -9,7 +9,7 @@ import type { Runtime } from "../../epoxy-client/src/runtime.ts";
 import { call } from "../../epoxy-client/src/transport.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
-import { isListed, type Stored, sizeOf } from "../rules/records.ts";
+import { isListed, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { quote, Refusal } from "../rules/refusal.ts";
 import { createBudget, type Reservation } from "./budget.ts";
 
@@ -17,6 +17,8 @@ import { createBudget, type Reservation } from "./budget.ts";
 export const TIMEOUT_MS = 7_000;
 /** Three of the largest values fit into one response. */
 const KEYS_PER_READ = 3;
+/** The record of a session has a few kilobytes at most. */
+const SESSIONS_PER_READ = 64;
 
 export type ReadMode = "local" | "linearizable";
 /** With `keysOnly`, each value is empty. The timeout applies to each page. */
@@ -61,8 +63,9 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
     async read(keys, read, timeoutMs) {
       const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
       const reservation = reserve();
-      const parts = Array.from({ length: Math.ceil(keys.length / KEYS_PER_READ) }, async (_, i) => {
-        const body = jsonBody({ keys: keys.slice(i * KEYS_PER_READ, (i + 1) * KEYS_PER_READ), read });
+      const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
+      const parts = Array.from({ length: Math.ceil(keys.length / size) }, async (_, i) => {
+        const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
         const { entries } = await call(transport, { ...common, ...body, method: "POST", needs: needsOf(read), canMultiplex: true });
         reservation.add(entries, sizeOf(entries));
         return entries;

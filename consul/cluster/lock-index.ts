@@ -8,6 +8,8 @@ export type LockIndex = {
   readonly sessions: ReadonlySet<string>;
   /** The locked keys by session. */
   readonly held: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The session by locked key. */
+  readonly holders: ReadonlyMap<string, string>;
   /** The keys whose lock-delay has no lease yet. */
   readonly delayed: ReadonlySet<string>;
   /** Lists the records, unless that was done since the last gap of the watch. */
@@ -68,5 +70,5 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
     changed?.add(change.key);
     apply(change);
   });
-  return { sessions, held, delayed, load };
+  return { sessions, held, holders, delayed, load };
 }

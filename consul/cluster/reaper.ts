@@ -1,12 +1,11 @@
 /** Releases the locks of ended sessions, and times their lock-delays (spec/CONSUL.md steps 12 and 13). Every gateway does both. */
 import type { Logger } from "../../proposals/ports.ts";
 import { OPERATIONS_MAX } from "../rules/limits.ts";
-import { keysOf, planRelease } from "../rules/plans.ts";
 import { LOCKS, lockOf, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy } from "./epoxy.ts";
 import type { LockIndex } from "./lock-index.ts";
-import { transact } from "./transact.ts";
+import { releaseLock } from "./transact.ts";
 
 /** Rounds are jittered, so that one gateway is usually done before another one begins. */
 const ROUND_MS = { min: 200, jitter: 600 };
@@ -26,10 +25,7 @@ export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, l
 
   async function release(sessions: readonly string[]): Promise<void> {
     const locks = sessions.flatMap((session) => Array.from(index.held.get(session) ?? [], (key) => ({ key, session })));
-    for (const page of pagesOf(locks))
-      await Promise.all(
-        page.map((lock) => transact(epoxy, keysOf([lock]), (view) => planRelease(view, lock.key, lock.session)).catch(report)),
-      );
+    for (const page of pagesOf(locks)) await Promise.all(page.map((lock) => releaseLock(epoxy, lock).catch(report)));
   }
 
   /** The lease is granted after the release was read, so the delay is never too short, however long this process pauses. */

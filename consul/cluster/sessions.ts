@@ -50,6 +50,8 @@ export function createSessions({ epoxy, changes, index, reaper }: Dependencies, 
     async renew({ key, lease }) {
       // The lease of a destroyed session may be left, so the record must be read too.
       const [record, isRenewed] = await Promise.all([read(key, "linearizable"), lease === undefined || client.renewLease(lease)]);
+      // The record may outlive its lease, and a write that follows this response must not count as the session's.
+      if (record !== null && !isRenewed) await client.delete(key);
       return record !== null && isRenewed;
     },
     async destroy({ key, lease }) {

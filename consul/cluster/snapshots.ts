@@ -7,21 +7,30 @@ import { type Epoxy, listWhole, type ReadMode } from "./epoxy.ts";
 
 const ATTEMPTS = 3;
 
+/** Runs after a collect, and before the moment of the snapshot. */
+type AfterCollect = (entries: readonly Stored[]) => Promise<void>;
 /** The keys and tombstones of a prefix at one moment, in byte order. With `keysOnly`, values may be empty. */
-export type ReadPrefix = (prefix: string, read: ReadMode, keysOnly: boolean) => Promise<readonly Stored[]>;
+export type ReadSnapshot = (prefix: string, read: ReadMode, keysOnly: boolean, afterCollect?: AfterCollect) => Promise<readonly Stored[]>;
 
-export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => void): ReadPrefix {
+export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => void): ReadSnapshot {
   const collect = (prefix: string, read: ReadMode, keysOnly: boolean) =>
     listWhole(epoxy, prefix, { read, keysOnly, tombstones: true, timeoutMs: changes.readTimeoutMs() });
 
   /** @returns null if the keys changed during a local read, or if the watch did not deliver all changes up to the fence */
-  async function attempt(prefix: string, read: ReadMode, keysOnly: boolean): Promise<readonly Stored[] | null> {
+  async function attempt(
+    prefix: string,
+    read: ReadMode,
+    keysOnly: boolean,
+    afterCollect?: AfterCollect,
+  ): Promise<readonly Stored[] | null> {
     const first = await collect(prefix, "local", true);
+    await afterCollect?.(first);
     const recording = record(changes, prefix);
     try {
       const second = await collect(prefix, read, keysOnly);
       if (haveSameVersions(first, second)) return second;
       if (read === "local") return null;
+      await afterCollect?.(second);
       onFence();
       const { version } = await epoxy.client.put(fenceOf(prefix), "", { timeoutMs: changes.readTimeoutMs() });
       await epoxy.runtime.sleep(changes.readTimeoutMs(), [recording.whenFenced(version), epoxy.closed]);
@@ -32,12 +41,12 @@ export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => v
     }
   }
 
-  return async (prefix, read, keysOnly) => {
+  return async (prefix, read, keysOnly, afterCollect) => {
     // A stale read needs a quorum only if the keys keep changing.
     const modes: ReadMode[] = read === "local" ? ["local", "linearizable"] : ["linearizable"];
     for (const mode of modes) {
       for (let i = 0; i < ATTEMPTS; i++) {
-        const entries = await attempt(prefix, mode, keysOnly);
+        const entries = await attempt(prefix, mode, keysOnly, afterCollect);
         if (entries !== null) return entries;
       }
     }

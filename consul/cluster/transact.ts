@@ -1,11 +1,12 @@
-/** Commits a plan as an optimistic transaction (spec/CONSUL.md step 3). */
+/** Commits a plan as an optimistic transaction (spec/CONSUL.md steps 3 and 12a). */
 import { toShortWire } from "../../epoxy-client/src/bytes.ts";
 import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
-import type { Plan, View, Write } from "../rules/plans.ts";
-import { fenceOf, ROOT_FENCE, type Stored, sizeOf } from "../rules/records.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
+import { fenceOf, type Holding, holdingsOf, ROOT_FENCE, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
-import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";
+import { type Epoxy, type ReadMode, TIMEOUT_MS } from "./epoxy.ts";
 
 /** Well below the limit on the results of a proposal. */
 const REREAD_BYTES_MAX = 2 ** 20;
@@ -16,18 +17,61 @@ const BACKOFF_MS = 20;
 /** `versions` has the new version of each written key. */
 export type Committed<P> = { readonly plan: P; readonly versions: ReadonlyMap<string, number> };
 
+type Transaction<P> = {
+  readonly keys: readonly string[];
+  /** Adds the records that the plan also depends on. null starts the transaction again. */
+  complete(states: Stored[], mode: ReadMode): Promise<Stored[] | null>;
+  decide(view: View): P;
+};
+
+/** Commits a client's request. `decide` sees only locks whose sessions live. */
+export function transact<P extends Plan>(epoxy: Epoxy, keys: readonly string[], decide: Transaction<P>["decide"]): Promise<Committed<P>> {
+  const passedMs = epoxy.runtime.stopwatch();
+  return commit(epoxy, { keys, decide, complete: (states, mode) => withLiveHolders(epoxy, states, mode, passedMs) }, passedMs);
+}
+
+/** Releases or deletes the key if this session holds it and has ended (step 12). */
+export async function releaseLock(epoxy: Epoxy, holding: Holding, passedMs: () => number = epoxy.runtime.stopwatch()): Promise<void> {
+  const decide = (view: View) => planRelease(view, holding.key, holding.session);
+  await commit(epoxy, { keys: keysOf([holding]), decide, complete: async (states) => states }, passedMs);
+}
+
+/**
+ * Adds the sessions of the keys' holders, so that the transaction checks them (step 12a).
+ * @returns null if a holder had ended, once its lock is released
+ */
+async function withLiveHolders(epoxy: Epoxy, states: Stored[], mode: ReadMode, passedMs: () => number): Promise<Stored[] | null> {
+  const holdings = holdingsOf(states);
+  if (holdings.length === 0) return states;
+  const missing = new Set(holdings.map(({ session }) => SESSIONS + session));
+  for (const { key } of states) missing.delete(key);
+  const all = [...states, ...(await epoxy.read([...missing], mode, timeoutAfter(passedMs())))];
+  const view = viewOf(all);
+  const ended = holdings.filter(({ session }) => view(SESSIONS + session).value === null);
+  // Each release has its own transaction, since it may rewrite a value of the largest size.
+  await Promise.all(ended.map((holding) => releaseLock(epoxy, holding, passedMs)));
+  return ended.length === 0 ? all : null;
+}
+
 /** Plans on local reads of the keys, and plans again until those reads were current at one point of the agreed order. */
-export async function transact<P extends Plan>(epoxy: Epoxy, keys: readonly string[], decide: (view: View) => P): Promise<Committed<P>> {
+async function commit<P extends Plan>(
+  epoxy: Epoxy,
+  { keys, complete, decide }: Transaction<P>,
+  passedMs: () => number,
+): Promise<Committed<P>> {
   const { client, runtime } = epoxy;
-  const passedMs = runtime.stopwatch();
-  const limit = () => ({ timeoutMs: Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs())) });
+  const limit = () => ({ timeoutMs: timeoutAfter(passedMs()) });
   for (let attempt = 0; passedMs() < TIMEOUT_MS; attempt++) {
-    let states = await epoxy.read(keys, "local", limit().timeoutMs);
+    let states = await complete(await epoxy.read(keys, "local", limit().timeoutMs), "local");
+    if (states === null) continue;
     let plan = decide(viewOf(states));
     // A refusal may rest on a stale read. An atomic read confirms it, and unlike a check cannot lose to concurrent writes.
-    if (plan.writes.length === 0 && sizeOf(states) <= REREAD_BYTES_MAX) {
-      const { results } = await client.propose([...keys, ROOT_FENCE].map(get), limit());
-      states = keys.map((key, i) => ({ ...results[i], key }) as Stored);
+    if (plan.writes.length === 0 && sizeOf(states) <= REREAD_BYTES_MAX && states.length < fixedLimits.commandsMax) {
+      const { results } = await client.propose([...states.map(({ key }) => key), ROOT_FENCE].map(get), limit());
+      const current = states.map(({ key }, i) => ({ ...results[i], key }) as Stored);
+      // A new holder's session is read afterwards. If it lives then, it lived at the atomic read.
+      states = await complete(current, "linearizable");
+      if (states === null) continue;
       plan = decide(viewOf(states));
       if (plan.writes.length === 0) return { plan, versions: new Map() };
     }
@@ -41,6 +85,7 @@ export async function transact<P extends Plan>(epoxy: Epoxy, keys: readonly stri
 
 type Versions = readonly { readonly version?: number }[];
 
+const timeoutAfter = (passedMs: number): number => Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs));
 const get = (key: string): SimpleCommandJson => ({ kind: "get", key });
 
 function viewOf(states: readonly Stored[]): View {

@@ -52,7 +52,7 @@ function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParam
   checkAccess(reply.request.permissions, "read", name);
   const read = async (mode: ReadMode) => {
     const tokenBase = await epoxy.tokenBase(changes.readTimeoutMs());
-    const [stored] = (await epoxy.read([name], mode, changes.readTimeoutMs())) as [Stored];
+    const stored = await deps.readKey(name, mode);
     const [index, item] = [keyIndex(tokenBase, stored.version), itemOf(stored)];
     return { index, body: item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)])) };
   };

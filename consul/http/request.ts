@@ -5,19 +5,18 @@ import { hasPermission, type TokenPermissions } from "../../server/access/tokens
 import type { Changes } from "../cluster/changes.ts";
 import type { Epoxy } from "../cluster/epoxy.ts";
 import type { Queries, Query } from "../cluster/queries.ts";
+import type { Reads } from "../cluster/reads.ts";
 import type { Sessions } from "../cluster/sessions.ts";
-import type { ReadPrefix } from "../cluster/snapshots.ts";
 import { durationMsOf, uint64Of } from "../rules/fields.ts";
 import { Refusal } from "../rules/refusal.ts";
 
 const WAIT_MS = { usual: 300_000, max: 600_000 };
 
-export type RouteDeps = {
+export type RouteDeps = Reads & {
   readonly epoxy: Epoxy;
   readonly changes: Changes;
   readonly queries: Queries;
   readonly sessions: Sessions;
-  readonly readPrefix: ReadPrefix;
   /** The names that the gateway reports, as an agent would. */
   readonly datacenter: string;
   readonly node: string;

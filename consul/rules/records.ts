@@ -27,6 +27,9 @@ export type Session = {
 /** It outlives the session's record, and says what happens to the key then. `session` is null during the lock-delay. */
 export type Lock = Pick<Session, "behavior" | "delayMs"> & { readonly session: string | null };
 
+/** A key and the session that has locked it. */
+export type Holding = { readonly key: string; readonly session: string };
+
 /** The fence that all keys with this prefix share (step 8). */
 export function fenceOf(keyOrPrefix: string): string {
   const bytes = Buffer.from(keyOrPrefix);
@@ -63,6 +66,14 @@ export function sessionOf(stored: Stored): Session | null {
 export function lockOf(stored: Stored): Lock | null {
   const lock = recordOf<Lock>(stored);
   return lock?.session === null || typeof lock?.session === "string" ? lock : null;
+}
+
+/** The holders that the lock records among these entries name. */
+export function holdingsOf(entries: readonly Stored[]): Holding[] {
+  return entries.flatMap((stored) => {
+    const session = stored.key.startsWith(LOCKS) && stored.key !== LOCKS ? lockOf(stored)?.session : null;
+    return session == null ? [] : { key: stored.key.slice(LOCKS.length), session };
+  });
 }
 
 /** A native client can write anything here, so a malformed record counts as absent. */

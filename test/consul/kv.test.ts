@@ -27,7 +27,8 @@ test("put, cas, acquire, get and a quiet list take one round trip each", async (
   const session = await gateway.session();
   cluster.intercept(() => 100);
   const writes = ["keys/a", "keys/b?cas=0", "keys/a?cas=1", `keys/c?acquire=${session}`].map((path) => () => gateway.put(path));
-  for (const request of [...writes, () => gateway.get("keys/a"), () => gateway.get("keys/?recurse")]) {
+  const reads = ["keys/a", "keys/c", "keys/?recurse", "keys/?keys"].map((path) => () => gateway.get(path));
+  for (const request of [...writes, () => gateway.put("keys/c", "locked"), ...reads]) {
     await sleep(1_000);
     const startMs = nowMs();
     await request();
@@ -147,7 +148,6 @@ test("CONSUL 5: a restore keeps flags and locks, and no earlier index matches", 
   await gateway.put("later", "after the restore");
   assert.equal(await gateway.put(`later?cas=${index}`), false);
   assert.equal((await gateway.pair("lock")).Session, session);
-  assert.equal((await gateway.send("PUT", `/v1/session/renew/${session}`)).status, 404);
   await until("the lock is released", async () => (await gateway.pair("lock")).Session === undefined, 30_000, 1_000);
   assert.equal((await gateway.pair("lock")).Flags, 7);
 });

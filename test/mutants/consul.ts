@@ -97,8 +97,8 @@ export const consul: readonly Mutant[] = [
   mutant(
     "Consul: a refusal rests on a local read",
     "consul/cluster/transact.ts",
-    "states = keys.map((key, i) => ({ ...results[i], key }) as Stored);",
-    "",
+    "complete(current, ",
+    "complete(states, ",
     "consul/kv: stale read",
   ),
   mutant(
@@ -121,6 +121,34 @@ export const consul: readonly Mutant[] = [
     " || view(SESSIONS + session).value !== null",
     "",
     "consul/rules: a reaper",
+  ),
+  mutant(
+    "Consul: a write ignores that the key's holder has ended",
+    "consul/cluster/transact.ts",
+    "withLiveHolders(epoxy, states, mode, passedMs)",
+    "Promise.resolve(states)",
+    "consul/ended-sessions: outlasts",
+  ),
+  mutant(
+    "Consul: a write does not check the session of the key's holder",
+    "consul/cluster/transact.ts",
+    "? all : null",
+    "? states : null",
+    "consul/ended-sessions: was paused",
+  ),
+  mutant(
+    "Consul: a read shows a holder that has ended",
+    "consul/cluster/reads.ts",
+    "return ended.length > 0;",
+    "return false;",
+    "consul/ended-sessions: 12b",
+  ),
+  mutant(
+    "Consul: a refused renewal leaves the session's record",
+    "consul/cluster/sessions.ts",
+    "await client.delete(key)",
+    "void 0",
+    "consul/ended-sessions: refused renewal",
   ),
   mutant(
     "Consul: a lock-delay gets a lease from before its release",

@@ -2,6 +2,7 @@
 import type { Gateways } from "../stack.ts";
 import type { Actor, Work } from "../workload/work.ts";
 import { connectConsul } from "./client.ts";
+import { consulEndedSessions } from "./ended-sessions.ts";
 import { consulHistory } from "./history.ts";
 import { consulLimits } from "./limits.ts";
 import { consulLocks } from "./locks.ts";
@@ -20,6 +21,7 @@ export function consulActors(gateways: Gateways, { expiresSession = false, reach
     consulHistory: (work) => consulHistory(work, connect(work)),
     consulQueries: (work) => consulQueries(work, connect(work)),
     consulLocks: (work) => consulLocks(work, connect(work), expiresSession),
+    consulEndedSessions: (work) => consulEndedSessions(work, connect(work), expiresSession),
     ...(reachesLimits && { consulLimits: (work: Work) => consulLimits(work, connect(work)) }),
   };
 }

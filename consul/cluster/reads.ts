@@ -1,0 +1,82 @@
+/** Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md step 12b). */
+import { type Holding, holdingsOf, itemOf, LOCKS, SESSIONS, type Stored } from "../rules/records.ts";
+import type { Changes } from "./changes.ts";
+import { type Epoxy, listWhole, type ReadMode } from "./epoxy.ts";
+import type { LockIndex } from "./lock-index.ts";
+import { pagesOf } from "./reaper.ts";
+import type { ReadSnapshot } from "./snapshots.ts";
+import { releaseLock } from "./transact.ts";
+
+export type Reads = {
+  readKey(key: string, mode: ReadMode): Promise<Stored>;
+  /** As `ReadSnapshot`. */
+  readPrefix(prefix: string, mode: ReadMode, keysOnly: boolean): Promise<readonly Stored[]>;
+};
+
+export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, readSnapshot: ReadSnapshot): Reads {
+  const expectedHolders = (keys: readonly string[]): string[] => keys.flatMap((key) => index.holders.get(key) ?? []);
+  return {
+    async readKey(key, mode) {
+      const read = async () => (await epoxy.read([key], mode, changes.readTimeoutMs()))[0] as Stored;
+      if (mode === "local") return read();
+      const check = createHolderCheck(epoxy, changes);
+      check.prefetch(expectedHolders([key]));
+      const stored = await read();
+      return (await check.releaseEnded(holdingsInHeaders([stored]))) ? read() : stored;
+    },
+    async readPrefix(prefix, mode, keysOnly) {
+      if (mode === "local") return readSnapshot(prefix, mode, keysOnly);
+      const check = createHolderCheck(epoxy, changes);
+      let recorded: Holding[] = [];
+      const entries = await readSnapshot(prefix, mode, keysOnly, async (collected) => {
+        if (!keysOnly) return check.prefetch(expectedHolders(collected.map(({ key }) => key)));
+        // Without values there are no headers, so the lock records name the holders.
+        const listing = { read: "local", keysOnly: false, tombstones: false, timeoutMs: changes.readTimeoutMs() } as const;
+        recorded = holdingsOf(await listWhole(epoxy, LOCKS + prefix, listing));
+        check.prefetch(recorded.map(({ session }) => session));
+      });
+      return (await check.releaseEnded(keysOnly ? recorded : holdingsInHeaders(entries))) ? readSnapshot(prefix, mode, keysOnly) : entries;
+    },
+  };
+}
+
+function holdingsInHeaders(entries: readonly Stored[]): Holding[] {
+  return entries.flatMap((stored) => {
+    // A header is not UTF-8, so a value that arrived as text has none.
+    const session = stored.lease === undefined && typeof stored.value !== "string" ? itemOf(stored)?.session : null;
+    return session == null ? [] : { key: stored.key, session };
+  });
+}
+
+type HolderCheck = {
+  /** Starts to read these sessions, so that they share a round trip with the keys. */
+  prefetch(sessions: readonly string[]): void;
+  /** @returns whether any of the holders had ended */
+  releaseEnded(holdings: readonly Holding[]): Promise<boolean>;
+};
+
+/** The check of one request, which reads each session once. */
+function createHolderCheck(epoxy: Epoxy, changes: Changes): HolderCheck {
+  const requested = new Set<string>();
+  const reads: Promise<Stored[]>[] = [];
+  function prefetch(sessions: readonly string[]): void {
+    const keys = [...new Set(sessions)].flatMap((session) => (requested.has(session) ? [] : SESSIONS + session));
+    if (keys.length === 0) return;
+    for (const session of sessions) requested.add(session);
+    const read = epoxy.read(keys, "linearizable", changes.readTimeoutMs());
+    // Nothing awaits it if the read of the keys fails first.
+    read.catch(() => {});
+    reads.push(read);
+  }
+  return {
+    prefetch,
+    async releaseEnded(holdings) {
+      if (holdings.length === 0) return false;
+      prefetch(holdings.map(({ session }) => session));
+      const absent = new Set((await Promise.all(reads)).flat().flatMap(({ key, value }) => (value === null ? key : [])));
+      const ended = holdings.filter(({ session }) => absent.has(SESSIONS + session));
+      for (const page of pagesOf(ended)) await Promise.all(page.map((holding) => releaseLock(epoxy, holding)));
+      return ended.length > 0;
+    },
+  };
+}
