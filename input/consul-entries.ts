@@ -28,10 +28,14 @@ export function isConsulLock(consul: ConsulValue | null): boolean {
   return consul !== null && (consul.session !== null || CONSUL_LOCK_FLAGS.includes(consul.flags));
 }
 
+/** The names of the gateway's records. Other keys below its prefix are a user's own. */
+const RECORD_NAME = /^(locks\/|sessions\/[0-9a-f-]{36}$|fence(\/[0-9a-f]{8})?$)/;
+/** Longer than the base64 of every record's key, except that of a lock. */
+const RECORD_BASE64_MAX = 80;
+
 export function isConsulRecord(key: EntryBytes): boolean {
-  const start = typeof key === "string" ? key : atob(key.base64.slice(0, 4 * CONSUL_PREFIX.length));
-  // Other keys below the prefix are a user's own.
-  return ["sessions/", "locks/", "fence"].some((name) => start.startsWith(CONSUL_PREFIX + name));
+  const start = typeof key === "string" ? key : atob(key.base64.slice(0, RECORD_BASE64_MAX));
+  return start.startsWith(CONSUL_PREFIX) && RECORD_NAME.test(start.slice(CONSUL_PREFIX.length));
 }
 
 export type CopyFilter = {

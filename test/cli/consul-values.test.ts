@@ -1,6 +1,7 @@
 /** The data commands on keys that the Consul gateway has stored (spec/CONSUL.md steps 1 and 2). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fenceOf } from "../../consul/rules/records.ts";
 import { toWire } from "../../epoxy-client/src/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { steadyClient } from "../support/clients.ts";
@@ -82,6 +83,16 @@ test("export keeps flags, and leaves out locks and the gateway's records", async
   assert.equal(stdout, linesOf(copied));
   assert.match(stderr, /^3 keys\n/);
   assert.match(stderr, warnings);
+});
+
+test("export and import copy a user's keys whose names only resemble the gateway's records", async (t) => {
+  const { client, run } = await served(t);
+  const entriesOf = (keys: string[]) => keys.map((key) => ({ key, value: "v" }));
+  const own = entriesOf([".consul/fence-posts", `${fenceOf("gate")}/x`, ".consul/fence/north", ".consul/sessions/readme"]);
+  const records = entriesOf([fenceOf(""), fenceOf("gate")]);
+  assert.equal((await run(["import", "-"], { input: linesOf([...own, ...records]) })).stdout, "4 keys written\n");
+  for (const { key, value } of records) await client.put(key, value);
+  assert.equal((await run(["export"])).stdout, linesOf(own));
 });
 
 test("import keeps flags, and leaves out the locks and records that an older export has", async (t) => {
