@@ -179,6 +179,8 @@ export type Replica = {
   read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
   /** A page of the keys that exist, in byte order. The first one begins after `after`: null. @throws EpoxyError as `read` */
   list(input: ListInput): Promise<ListPage>;
+  /** The read barrier: waits until every write that was acknowledged anywhere before the call is executed here. @throws as `read` */
+  awaitAllWrites(timeoutMs: number): Promise<void>;
   /**
    * A local read that includes every write acknowledged anywhere more than `maxAgeMs` ago. Null if the store is not known to be that fresh.
    *

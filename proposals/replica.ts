@@ -31,7 +31,7 @@ import { coordinatorOf, expect, reportStatus } from "./membership/report-status.
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
-import { list } from "./read/list.ts";
+import { awaitAllWrites, list } from "./read/list.ts";
 import { assignIncarnation, markUnverified } from "./recovery/storage-check.ts";
 import { farBehind, highestKnown, lagBehind, lagOf } from "./sync/catch-up.ts";
 import { within } from "./timers.ts";
@@ -56,6 +56,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
       keepPrevious: () => keepPrevious(ctx),
       ...parts.leases.api,
     }),
+    awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs),
     onBarrier: parts.barriers.subscribe,
     time: parts.timestamps.forResponses,
     handle: (envelope) => handleEnvelope(ctx, parts.syncer, envelope),

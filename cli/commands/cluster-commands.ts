@@ -37,6 +37,7 @@ export function registerClusterCommands(program: Command): void {
     .action(async (...all) => (await import("./doctor.ts")).doctor(...all));
   withClientOptions(program.command("backup <file>"))
     .description("write a consistent snapshot of one datacenter's keys while it serves (- for standard output)")
+    .option("--strict", "fail and keep the file if the backup would be stale, or if the file is another cluster's backup")
     .addHelpText("after", "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz")
     .action(async (...all) => (await import("./backup.ts")).backup(...(all as unknown as [string, object, Command])));
   program

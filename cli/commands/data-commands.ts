@@ -201,7 +201,10 @@ function registerStreamCommands(program: Command): void {
     )
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))
-    .description("write the keys with this prefix as lines of JSON, as this datacenter has them")
+    .description("write the keys with this prefix as lines of JSON")
+    .addOption(
+      new Option("--read <mode>", "use only this mode (default: linearizable, or local with a warning)").choices(["linearizable", "local"]),
+    )
     .option("--base64", "the prefix is given in base64")
     .addHelpText("after", "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz")
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));

@@ -1,31 +1,31 @@
-import { createCopyFilter } from "../../input/consul-entries.ts";
-import { exportLines } from "../../input/json-lines.ts";
+import type { ListOptions } from "../../epoxy-client/src/client.ts";
+import { exportPrefix } from "../../epoxy-client/src/export.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
-import { pagesOf } from "./list.ts";
 
-export const exportKeys = withClient<{ readonly base64?: boolean }>(async ({ client, options }, [text]) => {
+type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean };
+
+export const exportKeys = withClient<Options>(async ({ client, options }, [text]) => {
   const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
-  const copies = createCopyFilter();
-  let keys = 0;
-  try {
-    for await (const page of pagesOf(client, { prefix: text === undefined ? undefined : keyOf(text, options) })) {
-      const entries = page.entries.flatMap((entry) => copies.copyOf(entry) ?? []);
-      write(exportLines(entries));
-      await drained();
-      keys += entries.length;
-      progress?.say(`${keys} keys`);
-    }
-  } catch (error) {
-    note(`The export ended after ${keys} keys, so it is not complete.`);
-    throw error;
-  } finally {
-    progress?.done();
-  }
-  note(`${keys} keys`);
-  for (const warning of copies.warnings()) note(warning);
+  const prefix = text === undefined ? undefined : keyOf(text, options);
+  let written = 0;
+  const onPage = async (lines: string, keys: number): Promise<void> => {
+    write(lines);
+    await drained();
+    written = keys;
+    progress?.say(`${keys} keys`);
+  };
+  const { stale, warnings } = await exportPrefix(client, { prefix, read: options.read, onPage })
+    .finally(() => progress?.done())
+    .catch((error: unknown) => {
+      note(`The export ended after ${written} keys, so it is not complete.`);
+      throw error;
+    });
+  note(`${written} keys`);
+  for (const warning of warnings) note(warning);
+  if (stale !== null) note(`${stale} With --read linearizable, a stale export is an error.`);
   return exit.done;
 });

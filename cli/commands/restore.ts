@@ -8,7 +8,7 @@ import { integer } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { openSource } from "../input-file.ts";
 import { io } from "../io.ts";
-import { json, line } from "../output.ts";
+import { json, line, note } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
 import { createWaitLine } from "../wait-line.ts";
 
@@ -34,6 +34,10 @@ type Given = { readonly file: string; readonly store: StoreSettings; readonly ra
 
 async function restoreFrom(source: Source, { file, store, raise, isJson }: Given): Promise<void> {
   const { head, keys: expected } = await checkBackup(source);
+  if (head.stale === true)
+    note(
+      `Warning: this backup is marked as stale, and may lack writes that were acknowledged long before ${head.takenAt}. Check whether another backup has newer data before you form the cluster.`,
+    );
   const progress = createWaitLine(io().stderr);
   let reported = 0;
   const onProgress = (written: number): void => {

@@ -1,6 +1,7 @@
 /** Reads the files of write.ts. `checkBackup` checks every byte of a file before any of it is used. */
 import { createHash } from "node:crypto";
 import { createReadStream } from "node:fs";
+import { text } from "node:stream/consumers";
 import { StringDecoder } from "node:string_decoder";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
@@ -10,6 +11,8 @@ import { TOKEN_BASE_MAX } from "../../protocol/tokens.ts";
 import type { LeaseId } from "../../protocol/types.ts";
 import { keyFromJson, valueFromJson } from "../http/json.ts";
 import { type End, type EntryLine, type FloorLine, FORMAT, type Head } from "./write.ts";
+
+const HEAD_BYTES_MAX = 4_096;
 
 /** `keys` is the number of keys without those that were created while the backup was taken. */
 export type Backup = {
@@ -31,6 +34,16 @@ export async function checkBackup(source: Source): Promise<Backup> {
   for (;;) {
     const { done, value } = await entries.next();
     if (done === true) return value;
+  }
+}
+
+/** The header of a backup file, without verifying the rest. null if the file cannot be read or is not a backup. */
+export async function readHead(file: string): Promise<Head | null> {
+  try {
+    const [line = ""] = (await text(createReadStream(file, { end: HEAD_BYTES_MAX }))).split("\n");
+    return headOf(file, JSON.parse(line));
+  } catch {
+    return null;
   }
 }
 

@@ -21,6 +21,8 @@ export type Head = {
   readonly replica: number;
   readonly epoch: number;
   readonly takenAt: string;
+  /** True if the read barrier failed, so that writes acknowledged before `takenAt` may be missing. Servers up to 0.3.0 leave it out. */
+  readonly stale?: boolean;
   /** `tokenBase` in units of 2^32, rounded down, for earlier releases. Absent if the data was never restored. */
   readonly restores?: number;
   /** The base of the cluster's fencing tokens. Absent if it is 0, and in backups of earlier releases. */

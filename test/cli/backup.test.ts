@@ -1,9 +1,18 @@
-/** A backup that does not come to its end leaves nothing behind, and says so. */
+/** Backups that are interrupted, that overlap, or that come from older servers. */
 
 import assert from "node:assert/strict";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import type { ServerResponse } from "node:http";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { runCli } from "./api-stub.ts";
+import { createMemoryDisk, openMemoryStore } from "../../proposals/store/memory.ts";
+import { defaultLimits } from "../../protocol/limits.ts";
+import { staleByDefault } from "../../server/backup/mark-stale.ts";
+import { backupLines, type Head } from "../../server/backup/write.ts";
+import { until } from "../support/wait.ts";
+import { runCli, startStub } from "./api-stub.ts";
 import { begin } from "./partial-backup.ts";
 
 test("a backup exits with 4 and leaves no file if its connection breaks", async (t) => {
@@ -20,4 +29,73 @@ test("a backup reports an unwritable file without waiting for a stalled datacent
   const { code, stderr } = await runCli(["--api", url, "backup", "/none/file"]);
   assert.equal(code, 1);
   assert.match(stderr, /\/none\/file cannot be written: no such file/);
+});
+
+async function backupWith(fields: Partial<Head> = {}): Promise<string> {
+  const store = openMemoryStore({ disk: createMemoryDisk(), processId: "source" });
+  await store.transact((tx) => tx.put({ kind: "value", id: "key", record: { value: Buffer.from("zürich"), version: 1 } }));
+  const head = { epoxyBackup: 2, cluster: "test", clusterId: "c", replica: 1, epoch: 1, takenAt: "2026-01-01T00:00:00.000Z", ...fields };
+  return text(backupLines(store, head, defaultLimits));
+}
+
+for (const order of [
+  [0, 1],
+  [1, 0],
+]) {
+  test(`overlapping backups both succeed and leave the newer one, if the ${order[0] === 0 ? "older" : "newer"} ends first`, async (t) => {
+    const backups = [await backupWith(), await backupWith({ takenAt: "2026-01-01T00:00:01.000Z" })];
+    const responses: ServerResponse[] = [];
+    const { folder, args } = await begin(t, (response) => responses.push(response), "{");
+    const runs = [];
+    for (const count of [1, 2]) {
+      runs.push(runCli(args));
+      await until("the run writes", () => responses.length === count && readdirSync(folder).length === count);
+    }
+    for (const run of order) {
+      responses[run].end(backups[run].slice(1));
+      assert.equal((await runs[run]).code, 0);
+    }
+    assert.deepEqual([readdirSync(folder), readFileSync(join(folder, "epoxy.backup"), "utf8")], [["epoxy.backup"], backups[1]]);
+  });
+}
+
+test("a backup deletes the partial files of killed runs, and no other file", async (t) => {
+  const { folder, args } = await begin(t, (response) => response.end(), await backupWith());
+  const others = ["epoxy.backup.monday.part", "other.backup.part"];
+  for (const name of ["epoxy.backup.part", "epoxy.backup.0123abcd.part", ...others]) {
+    writeFileSync(join(folder, name), "");
+    utimesSync(join(folder, name), 0, 0);
+  }
+  assert.equal((await runCli(args)).code, 0);
+  assert.deepEqual(readdirSync(folder).sort(), ["epoxy.backup", ...others]);
+});
+
+for (const [status, code, why] of [
+  [503, "noQuorum", /it is noQuorum/],
+  [400, "badRequest", /too old to confirm/],
+] as const) {
+  test(`the command marks an older server's backup as stale if a linearizable list gets ${status}`, async (t) => {
+    const body = await backupWith();
+    const stub = await startStub(({ url }) => {
+      if (url === "/v1/backup") return { status: 200, body };
+      if (url.startsWith("/v1/kv?")) return { status, body: { error: { code, message: `it is ${code}` } } };
+      return { status: 400, body: { error: { code: "badRequest" } } };
+    });
+    t.after(() => stub.close());
+    const ran = await runCli(["backup", "-", "--api", stub.url]);
+    assert.deepEqual([ran.code, ran.stdout], [0, await backupWith({ stale: true })]);
+    assert.match(ran.stderr, why);
+  });
+}
+
+test("marking a backup works with chunks of every size, and never gives a corrupt one a valid checksum", async () => {
+  const [original, marked, fresh] = await Promise.all([{}, { stale: true }, { stale: false }].map(backupWith));
+  const mark = (backup: string, size: number) => {
+    const bytes = Buffer.from(backup);
+    const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
+    return text(staleByDefault(Readable.from(chunks), "the backup"));
+  };
+  for (let size = 1; size <= original.length + 1; size++) assert.equal(await mark(original, size), marked);
+  assert.equal(await mark(fresh, 50), fresh);
+  await assert.rejects(mark(original.replace("rich", "poor"), 50), /checksum/);
 });

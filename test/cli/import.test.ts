@@ -38,7 +38,7 @@ async function importing(saved: string | Uint8Array, respond: (seen: Seen, numbe
 
 test("export writes a line for each key of every page, without control characters", async (t) => {
   const pages = ({ url }: Seen): Reply => {
-    const [entries, cursor] = url.endsWith("cursor=6161") ? [stored.slice(2), null] : [stored.slice(0, 2), "6161"];
+    const [entries, cursor] = url.includes("cursor=6161") ? [stored.slice(2), null] : [stored.slice(0, 2), "6161"];
     return { status: 200, body: { entries: entries.map((entry) => ({ ...entry, version: 7 })), cursor } };
   };
   const stub = await startStub(pages);

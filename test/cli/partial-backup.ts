@@ -10,8 +10,9 @@ import type { TestContext } from "node:test";
 export async function begin(
   t: TestContext,
   then: (response: ServerResponse) => void,
+  firstBytes = "the first bytes",
 ): Promise<{ url: string; folder: string; args: string[] }> {
-  const server = createServer((_request, response) => response.writeHead(200).write("the first bytes", () => then(response)));
+  const server = createServer((_request, response) => response.writeHead(200).write(firstBytes, () => then(response)));
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const folder = mkdtempSync(join(tmpdir(), "epoxy-backup-"));

@@ -96,6 +96,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
       return { instance: anInstance, path: "fast", outcome };
     },
     read: async (key) => state.get(key) ?? { value: null, version: 0 },
+    async awaitAllWrites() {},
     async list({ prefix, after, limit }) {
       const keys = [...state.keys()]
         .filter((key) => key.startsWith(prefix) && (after === null || key > after) && state.get(key)?.value !== null)

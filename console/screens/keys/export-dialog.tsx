@@ -1,9 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { ListResponse } from "../../../epoxy-client/src/client.ts";
-import { createCopyFilter } from "../../../input/consul-entries.ts";
-import { exportLines } from "../../../input/json-lines.ts";
-import { fixedLimits } from "../../../protocol/limits.ts";
+import { exportPrefix } from "../../../epoxy-client/src/export.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { saveFile } from "../../core/download.ts";
 import { formatBytes, plural } from "../../core/format.ts";
@@ -11,7 +8,7 @@ import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { Dialog } from "../../ui/dialog.tsx";
-import { ErrorNotice } from "../../ui/notice.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
 
 /** The browser holds the whole file until it is saved. */
@@ -21,26 +18,27 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const { client } = useSession();
   const signal = useCloseSignal();
   const [progress, setProgress] = useState("");
+  const [warning, setWarning] = useState<string | null>(null);
   const { isBusy, error, run } = useAction();
   const download = async (): Promise<void> => {
     const parts: Blob[] = [];
-    const copies = createCopyFilter();
-    let [keys, bytes] = [0, 0];
-    for (let cursor: string | null | undefined; cursor !== null; ) {
-      const page: ListResponse = await client.list({ prefix, cursor, limit: fixedLimits.listEntriesMax, signal });
-      const entries = page.entries.flatMap((entry) => copies.copyOf(entry) ?? []);
-      const part = new Blob([exportLines(entries)]);
+    let bytes = 0;
+    const onPage = (lines: string, keys: number): void => {
+      const part = new Blob([lines]);
       parts.push(part);
-      keys += entries.length;
       bytes += part.size;
-      cursor = page.cursor;
       if (bytes > EXPORT_BYTES_MAX)
         throw new Error(`the export is larger than ${formatBytes(EXPORT_BYTES_MAX)}, so nothing was saved: use epoxy export`);
       setProgress(`${plural(keys, "key")}, ${formatBytes(bytes)}`);
-    }
+    };
+    setWarning(null);
+    const { keys, stale, warnings } = await exportPrefix(client, { prefix, signal, onPage });
     const name = `${["epoxy", ...(labelOf(prefix, 80).match(/\w+/g) ?? [])].join("-")}.jsonl`;
     saveFile(new Blob(parts, { type: "application/jsonl" }), name);
-    onDone([`Exported ${plural(keys, "key")} to ${name}.`, ...copies.warnings()].join(" "));
+    const summary = [`Exported ${plural(keys, "key")} to ${name}.`, ...warnings].join(" ");
+    // The screen shows a result as a success, so the dialog stays open for this warning.
+    if (stale !== null) setWarning(`${stale} ${summary}`);
+    else onDone(summary);
   };
   const submit = (
     <button type="submit" class="primary" disabled={isBusy}>
@@ -51,13 +49,13 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} actions={submit}>
       <p>
         Saves all keys{prefix !== "" && " with the prefix "}
-        <span class="bytes">{labelOf(prefix)}</span> as JSON lines, as this datacenter has them. It is not a snapshot: keys that are written
-        meanwhile may be missing.
+        <span class="bytes">{labelOf(prefix)}</span> as JSON lines. It is not a snapshot: keys that are written meanwhile may be missing.
       </p>
       <p class="muted">
         The limit is {formatBytes(EXPORT_BYTES_MAX)}. For more, use <code>epoxy export</code>, which writes the same format.
       </p>
       {isBusy && <p role="status">Exporting… {progress}</p>}
+      {warning !== null && <Notice tone="warning">{warning}</Notice>}
       <ErrorNotice error={error} />
     </Dialog>
   );

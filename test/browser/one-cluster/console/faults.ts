@@ -70,6 +70,19 @@ describe("an open console whose server changes", { skip: noBrowser }, () => {
     assert.equal(textOf(await cluster.replica(1).read(key, "local", hangTimeoutMs)), "the old value");
   });
 
+  test("an export without a quorum is saved with a warning that it is stale", async (t) => {
+    const { cluster, shown } = await openBehindProxy(t, "#/keys");
+    await cluster.propose(1, set("key", "old"));
+    await shown.page.evaluate(
+      `URL.createObjectURL = (blob) => { globalThis.saved = blob; return ""; }; HTMLAnchorElement.prototype.click = () => {}`,
+    );
+    await shown.press("Export");
+    cluster.isolate(1);
+    await shown.press("Download");
+    await shown.sees("This export is stale", "dialog");
+    assert.deepEqual(JSON.parse(await shown.page.evaluate("saved.text()")), { key: "key", value: "old" });
+  });
+
   test("a learner's console says what it cannot do, and follows a key by polling", async (t) => {
     const { cluster, places } = await servedCluster(t, {}, { voters: 2 });
     await cluster.join(3);

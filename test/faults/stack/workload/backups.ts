@@ -5,17 +5,27 @@ import { createReader } from "../../../../server/backup/read.ts";
 import type { Stack } from "../stack.ts";
 import { type Actor, attempt, insist, listing } from "./work.ts";
 
-/** Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. */
+/**
+ * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. Unless it is marked as stale, it must also
+ * have every write that was acknowledged before it, at any datacenter.
+ */
 export function backups(keep: (backup: Uint8Array) => void): Actor {
   return async (work) => {
     const { stack, prefix } = work;
     const client = work.client();
     const pair = [`${prefix}left`, `${prefix}right`];
     let count = 0;
+    let writes = 0;
+    const acknowledged: string[] = [];
     const take = async (from: Client) => {
+      const written = `${prefix}write/${writes++}`;
+      if ((await attempt(work.client().put(written, "before"))).status === "ok") acknowledged.push(written);
       const writing = attempt(from.txn({ checks: [], commands: pair.map((key) => ({ kind: "set", key, value: `${count}` })) }));
       const { bytes } = await from.raw("/v1/backup").finally(() => writing);
-      const values = valuesOf(bytes);
+      const { values, isStale } = contentsOf(bytes);
+      const missing = acknowledged.filter((key) => !values.has(key));
+      if (isStale) stack.count("stale backup");
+      else if (missing.length > 0) stack.violation(`a backup that is not marked as stale lacks the acknowledged write of ${missing[0]}`);
       if (new Set(pair.map((key) => values.get(key))).size > 1) stack.violation("a backup has half of a transaction");
       stack.count("backup");
       count++;
@@ -30,7 +40,7 @@ export function backups(keep: (backup: Uint8Array) => void): Actor {
 
 /** The restored cluster has exactly the values of the backup. Keys with leases are left out: they expire. */
 export async function checkRestored(stack: Stack, client: Client, backup: Uint8Array): Promise<void> {
-  const expected = valuesOf(backup);
+  const expected = contentsOf(backup).values;
   const stored = await listing(stack, client, "");
   for (const key of new Set([...expected.keys(), ...stored.keys()])) {
     const found = stored.get(key);
@@ -41,13 +51,12 @@ export async function checkRestored(stack: Stack, client: Client, backup: Uint8A
 }
 
 /** @throws EpoxyError if the backup is corrupt or truncated */
-function valuesOf(backup: Uint8Array): ReadonlyMap<string, string> {
+function contentsOf(backup: Uint8Array): { readonly values: ReadonlyMap<string, string>; readonly isStale: boolean } {
   const reader = createReader("the backup");
   const values = new Map<string, string>();
   for (const [key, { value, lease }] of reader.take(backup)) {
     if (value === null || lease !== undefined || key === "") values.delete(key);
     else values.set(key, Buffer.from(value).toString("latin1"));
   }
-  reader.end();
-  return values;
+  return { values, isStale: reader.end().head.stale === true };
 }
