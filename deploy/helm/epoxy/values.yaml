@@ -121,8 +121,10 @@ backup:
   # The name of a PersistentVolumeClaim of yours. If it is set, a CronJob writes backups to it.
   existingClaim: ""
   schedule: "0 3 * * *"
-  # Older backups are deleted after a successful one.
+  # Older backups of the same cluster are deleted after a successful one.
   keep: 7
+  # A Job that takes longer, retries included, is stopped and fails.
+  deadlineSeconds: 21600
 
 # If true, the pod runs the store but no server, so that you can run `epoxy restore` in it. It mounts backup.existingClaim at /backup.
 restoreMode: false

@@ -1,7 +1,6 @@
 /** What the chart renders and refuses. `npm run test:deploy` installs it. */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
@@ -269,18 +268,13 @@ describe("the chart", { skip: noHelm }, () => {
     }
   });
 
-  test("the backup keeps the newest files, and deletes none if it fails", (t) => {
-    const folder = mkdtempSync(join(tmpdir(), "epoxy-chart-"));
-    t.after(() => rmSync(folder, { recursive: true }));
-    const [shell, option, script, name, , keep] = podOf(first(rendered.everything, "CronJob"))?.spec.containers[0].command ?? [];
-    const backups = join(folder, "backups");
-    const old = ["epoxy-20010101T000000Z.backup", "epoxy-20020101T000000Z.backup", "epoxy-20030101T000000Z.backup", "notes"];
-    mkdirSync(backups);
-    for (const file of old) writeFileSync(join(backups, file), "");
-    const runWith = (epoxy: string) => spawnSync(shell, [option, `epoxy() { ${epoxy}; }\n${script}`, name, backups, keep]).status;
-    assert.deepEqual([runWith("return 4"), readdirSync(backups).sort()], [4, old]);
-    assert.equal(runWith('touch "$2"'), 0);
-    assert.match(readdirSync(backups).sort().join(" "), /^epoxy-20030101T000000Z\.backup epoxy-\d{8}T\d{6}Z\.backup notes$/);
+  test("the backup Job runs backup.sh with a deadline, also with the values of an older chart", async () => {
+    const job = first(rendered.everything, "CronJob");
+    const [, , script, , , keep] = podOf(job)?.spec.containers[0].command ?? [];
+    assert.deepEqual([script, keep], [textOf("deploy/helm/epoxy/files/backup.sh"), "2"]);
+    assert.doesNotMatch(script, /\$\$/, "Kubernetes replaces $$ in a command");
+    const older = first(await render({ backup: { existingClaim: "backups", deadlineSeconds: null } }), "CronJob");
+    for (const { spec } of [job, older]) assert.equal(spec.jobTemplate.spec.activeDeadlineSeconds, 21_600);
   });
 
   const paris = datacenters[0];

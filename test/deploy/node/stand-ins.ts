@@ -27,7 +27,7 @@ type Contents = {
 
 /** What both Debian's slim images and Alpine have, as far as scripts are likely to use it. */
 const tools =
-  `sh awk base64 basename cat chmod chown cp cut date dd dirname du echo env false find grep head id ln ls mkdir mktemp mv printf
+  `sh awk base64 basename cat chmod chown cp cut date dd dirname du echo env false find grep head id ln ls mkdir mktemp mv od printf
   rm sed sha256sum sleep sort stat sync tail tar tee test touch tr true uname wc xargs`.split(/\s+/);
 /** Parts of glibc that native addons load, and that no program above need link to. */
 const glibcParts = ["libdl.so.2", "libm.so.6", "libpthread.so.0", "libresolv.so.2", "librt.so.1", "libutil.so.1"];

@@ -17,5 +17,7 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      {{- /* A Job that hangs would block all later ones. `helm upgrade --reuse-values` leaves out the defaults that an older chart lacked. */}}
+      activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 21600 | int }}
       template: {{- include "epoxy.clientPod" $pod | nindent 8 }}
 {{- end }}

@@ -1,0 +1,66 @@
+/** The script of the chart's CronJob, with the real command. */
+import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
+import { copyFileSync, mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { launcher } from "../../../cli/package-root.ts";
+import { freeUrl } from "../../cli/api-stub.ts";
+import { laggingCluster, runAt } from "../../cli/lagging-cluster.ts";
+import { textOf } from "../../support/doc-blocks.ts";
+import { adminToken, servedCluster } from "../../support/served-cluster.ts";
+
+const script = `epoxy() { "$NODE" "$LAUNCHER" "$@"; }\n${textOf("deploy/helm/epoxy/files/backup.sh")}`;
+const nameOf = (year: number) => `epoxy-${year}0101T000000Z.backup`;
+
+test("the scheduled backup", async (t) => {
+  const { folder, healthy, behind } = await laggingCluster(t);
+  const at = (...names: string[]) => join(folder, ...names);
+  const files = (...names: string[]) =>
+    readdirSync(at(...names))
+      .filter((name) => name !== "stale")
+      .sort();
+  const run = (url: string, keep: number) => {
+    const env = { ...process.env, NODE: process.execPath, LAUNCHER: launcher, EPOXY_API: url, EPOXY_TOKEN: adminToken };
+    return new Promise((resolve) =>
+      execFile("sh", ["-c", script, "backup", folder, `${keep}`], { env }, (error) => resolve(error?.code ?? 0)),
+    );
+  };
+  const restoreAsInGuide = () => {
+    const [, command] = /exec epoxy-restored-0 -- sh -c '([^']*)'/.exec(textOf("docs/operating/kubernetes.md"));
+    return spawnSync("sh", ["-c", `epoxy() { echo "$@"; }\n${command.replace("/backup/default/paris", folder)}`], { encoding: "utf8" });
+  };
+  const old = [2001, 2002, 2003].map(nameOf);
+  for (const name of old) await runAt([healthy], "backup", at(name));
+
+  await t.test("deletes no backup if it fails, but the partial file of a killed run", async () => {
+    writeFileSync(at(`${old[0]}.part`), "");
+    utimesSync(at(`${old[0]}.part`), 0, 0);
+    assert.deepEqual([await run(await freeUrl(), 1), files()], [4, old]);
+  });
+
+  await t.test("keeps only the newest stale backup, apart from the good ones, and fails", async () => {
+    mkdirSync(at("stale"));
+    copyFileSync(at(old[0]), at("stale", old[0]));
+    assert.deepEqual([await run(behind, 2), files(), files("stale").length], [1, old, 1]);
+    assert.notEqual(files("stale")[0], old[0]);
+    assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
+  });
+
+  await t.test("keeps the newest backups", async () => {
+    assert.deepEqual([await run(healthy, 2), files().length, files()[0]], [0, 2, old[2]]);
+    renameSync(at(files()[1]), at(nameOf(2004)));
+  });
+
+  await t.test(
+    "never deletes another cluster's backups, even in overlapping runs, and the guide does not restore the empty one",
+    async (t) => {
+      const empty = (await servedCluster(t)).places[0].apiUrl;
+      assert.deepEqual(await Promise.all([run(empty, 1), run(empty, 1)]), [0, 0]);
+      assert.deepEqual(files().slice(0, 2), [2003, 2004].map(nameOf));
+      const { status, stdout } = restoreAsInGuide();
+      assert.equal(status, 1);
+      assert.doesNotMatch(stdout, /^restore/m);
+    },
+  );
+});
