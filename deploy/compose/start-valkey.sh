@@ -20,5 +20,7 @@ head -c 32 /dev/urandom | sha256 > /tmp/operator-password
 sed "s/>SECRET/#$(printf %s "$password" | sha256)/; s/>ANOTHER/#$(sha256 < /tmp/operator-password)/" \
   /etc/epoxy/redis/users.acl > /tmp/users.acl
 
+sh /etc/epoxy/redis/trim-aof.sh /var/lib/redis
+
 # The port is not published, so it is reachable only from this VM.
 exec valkey-server /etc/epoxy/redis/redis.conf --bind 0.0.0.0 --aclfile /tmp/users.acl "$@"

@@ -256,7 +256,7 @@ describe("the chart", { skip: noHelm }, () => {
 
   test("has the shipped configuration of Redis and the shipped alert rules", () => {
     const { data } = first(rendered.defaults, "ConfigMap");
-    for (const name of ["redis.conf", "users.acl"]) assert.equal(data[name].trim(), textOf(`deploy/redis/${name}`).trim());
+    for (const name of ["redis.conf", "users.acl", "trim-aof.sh"]) assert.equal(data[name].trim(), textOf(`deploy/redis/${name}`).trim());
     assert.deepEqual(first(rendered.everything, "PrometheusRule").spec, parse(textOf("deploy/prometheus/alerts.yml")));
   });
 

@@ -15,4 +15,6 @@ head -c 32 /dev/urandom | sha256 | tr -d '\n' > /etc/redis/operator-password
 sed "s/>SECRET/#$(printf %s "$password" | sha256)/; s/>ANOTHER/#$(sha256 < /etc/redis/operator-password)/" \
   /etc/epoxy/valkey/users.acl > /etc/redis/users.acl
 
+sh /etc/epoxy/valkey/trim-aof.sh /var/lib/redis
+
 exec valkey-server /etc/epoxy/valkey/redis.conf --maxmemory $((MEMORY_LIMIT / 3 * 2))

@@ -74,9 +74,9 @@ spec:
   resources: { requests: { storage: {{ quote .storage.size }} } }
 {{- end }}
 
-{{/* The data of Valkey's ConfigMap. redis.conf and users.acl are copies of deploy/redis, since a chart cannot read files outside itself. */}}
+{{/* The data of Valkey's ConfigMap. All but start-valkey.sh are copies of deploy/redis, since a chart cannot read files outside itself. */}}
 {{- define "epoxy.valkeyFiles" -}}
-{{- range list "redis.conf" "users.acl" "start-valkey.sh" }}
+{{- range list "redis.conf" "users.acl" "trim-aof.sh" "start-valkey.sh" }}
 {{ . }}: | {{- $.Files.Get (printf "files/%s" .) | trim | nindent 2 }}
 {{- end }}
 {{- end }}
