@@ -1,6 +1,6 @@
 /** The settings that name a datacenter's store: `store`, `redis`, which takes only Redis URLs, and `failover`. */
 import type { DatabaseName } from "../../proposals/ports.ts";
-import { type Failover, isPostgresUrl, parsePostgresUrl } from "../../proposals/store/postgres/url.ts";
+import { type Failover, isPostgresUrl, parsePostgresUrl, tlsWarning } from "../../proposals/store/postgres/url.ts";
 import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { printableUrl } from "../telemetry/log.ts";
 import type { SecretVariables } from "./secret-variables.ts";
@@ -41,6 +41,8 @@ export function readStore(origins: StoreOrigins, diagnostics: Diagnostics, fallb
     diagnostics.problems.push(problem);
     return { storeUrl: url, failover: null, sources };
   }
+  const unverified = isPostgresUrl(url) ? tlsWarning(url) : null;
+  if (unverified !== null) diagnostics.warnings.push(unverified);
   const full = password === null ? url : withPassword(url, password.value);
   return { ...withFailover(full, failover?.value, diagnostics.problems), sources };
 }

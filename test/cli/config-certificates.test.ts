@@ -1,6 +1,7 @@
 /** The commands report broken certificate files in words. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
 import { configFolder, intermediateCa, loopback } from "../support/certificates.ts";
 import { runCli, spawnCli } from "./api-stub.ts";
@@ -26,4 +27,27 @@ test("a server with a file that OpenSSL cannot load exits without a stack trace"
   assert.equal(code, 2);
   assert.match(stderr, /api-tls-cert .*api\.pem: line \d+ joins two PEM blocks/);
   assert.doesNotMatch(stderr, /^\s+at /m);
+});
+
+test("config check warns if PostgreSQL's certificate would not be verified", async (t) => {
+  const original = process.env;
+  t.after(() => {
+    process.env = original;
+  });
+  const caFile = fileURLToPath(import.meta.url);
+  for (const [variables, query, warning] of [
+    [{ PGSSLMODE: "require" }, "", /PGSSLMODE=require, PostgreSQL's certificate is not verified.*sslmode=verify-full/],
+    [{ PGSSLMODE: "prefer" }, "", /PGSSLMODE=prefer, PostgreSQL's certificate is not verified/],
+    [{ PGSSLMODE: "require", PGSSLROOTCERT: caFile }, "", /the host name in PostgreSQL's certificate is not verified/],
+    [{}, "?sslmode=require", /with sslmode=require, /],
+    [{ PGSSLMODE: "require" }, "?sslmode=verify-full", /^$/],
+    [{ PGSSLMODE: "require" }, "?host=/run/postgresql", /^$/],
+    [{ PGSSLROOTCERT: caFile }, "?sslmode=verify-ca", /^$/],
+    [{}, "", /^$/],
+  ] as const) {
+    process.env = { ...original, PGSSLMODE: "", PGSSLROOTCERT: "", ...variables };
+    const { code, stderr } = await runCli(["config", "check", "--store", `postgres://epoxy@127.0.0.1/epoxy${query}`]);
+    assert.equal(code, 0, stderr);
+    assert.match(stderr, warning);
+  }
 });

@@ -65,6 +65,19 @@ export function parsePostgresUrl(text: string): PostgresAddress {
   return { server, tls: tlsOf(query), schema, failover: oneOf(query, "failover", FAILOVERS) };
 }
 
+/** A warning if TLS is used without authenticating the server; otherwise null. @throws as `parsePostgresUrl` */
+export function tlsWarning(text: string): string | null {
+  const { server, tls } = parsePostgresUrl(text);
+  const isSocket = (server.host ?? process.env["PGHOST"] ?? "").startsWith("/");
+  if (tls === null || tls.mode === "disable" || tls.mode === "verify-full" || isSocket) return null;
+  const isInUrl = /[?&]sslmode=/.test(text);
+  // A URL chooses this for a CA of its own. PGSSLMODE may be meant for other programs, and up to 0.2.0 it always checked the host name.
+  if (tls.mode === "verify-ca" && isInUrl) return null;
+  const source = isInUrl ? `sslmode=${tls.mode}` : `PGSSLMODE=${process.env["PGSSLMODE"]}`;
+  const unchecked = tls.mode === "verify-ca" ? "the host name in PostgreSQL's certificate" : "PostgreSQL's certificate";
+  return `with ${source}, ${unchecked} is not verified, so another server can pose as the store: put sslmode=verify-full into the store's URL, with sslrootcert=FILE for a private CA`;
+}
+
 function parametersOf({ search }: URL): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   const withSpaces = new URLSearchParams(search);
