@@ -55,7 +55,8 @@ function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.co
 }
 
 export function createAgent(tls: GivenTls = {}): Agent {
-  const undici = new Undici({ connect: connectorOf(tls), pipelining: 1, keepAliveTimeout: 4_000 });
+  // Without the maximum, the server's Keep-Alive header overrides the timeout, and a load balancer may drop the idle connection first.
+  const undici = new Undici({ connect: connectorOf(tls), pipelining: 1, keepAliveTimeout: 4_000, keepAliveMaxTimeout: 4_000 });
   return {
     dispatch({ url, method, headers, body }, progress) {
       let connection: Dispatcher.DispatchController | null = null;

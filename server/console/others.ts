@@ -139,6 +139,7 @@ export function createOthers(deps: Deps): Others {
   const agent = new Agent({
     connect: deps.connectPeer,
     connections: 2,
+    keepAliveMaxTimeout: 60_000,
     maxResponseSize: RESPONSE_BYTES_MAX,
   });
   const query = createQuery(deps, agent);
