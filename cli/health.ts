@@ -3,7 +3,15 @@ import type { Client } from "../epoxy-client/src/client.ts";
 import { NothingHappened, RequestError } from "../epoxy-client/src/errors.ts";
 import { jsonWith, notEpoxyFailure } from "../epoxy-client/src/outcome.ts";
 import type { ClusterResponse, Member } from "../epoxy-client/src/types.ts";
-import { type Database, type Health, type MemberReport, type OwnView, reportedFields, withLeavingVoters } from "../health/member.ts";
+import {
+  type Advisory,
+  type Database,
+  type Health,
+  type MemberReport,
+  type OwnView,
+  reportedFields,
+  withLeavingVoters,
+} from "../health/member.ts";
 import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
 import { memberView } from "./member-view.ts";
@@ -13,6 +21,7 @@ type Readiness = {
   readonly ready: boolean;
   readonly reasons?: readonly string[];
   readonly warnings?: readonly string[];
+  readonly advisories?: readonly Advisory[];
   readonly store?: Database;
   readonly id?: number | null;
   readonly status?: string;
@@ -84,6 +93,7 @@ function healthOf(
     ready: mismatch === null && readiness.ready,
     problems: mismatch === null ? (readiness.reasons ?? []) : [mismatch],
     ...(readiness.warnings === undefined ? {} : { warnings: readiness.warnings }),
+    ...(readiness.advisories === undefined ? {} : { advisories: readiness.advisories }),
     epoch: readiness.epoch ?? epoch,
     roundTripMs,
     clockAheadMs,

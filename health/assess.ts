@@ -2,7 +2,7 @@
 import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/src/types.ts";
 import { checkNameOf, clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
-import { type Finding, finding } from "./finding.ts";
+import { type Finding, finding, warningsAsProblems } from "./finding.ts";
 import { type Health, type OwnView, reportedFields, withLeavingVoters } from "./member.ts";
 import { STALLED_AFTER_MS } from "./stalls.ts";
 import { type Summary, summarize } from "./summary.ts";
@@ -46,14 +46,15 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const summary = summarize(members, "by opening its console");
   // Older builds do not report their clock, and this server is the reference.
   const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map((member) => `${checkNameOf(member)} clock`);
-  const findings = [
+  // The console has no exit code that scripts rely on, so it lists advisories with the problems.
+  const findings = warningsAsProblems([
     ...clusterFindings(cluster, members, { certificates: [], fromServers: { store: true, temporal: true } }).filter(
       ({ check }) => !unmeasured.includes(check),
     ),
     ...failingSteps(change),
     // Without a quorum, stuck instances are an effect and not a cause.
     ...(summary.state === "unavailable" ? [] : stuckInstances(datacenters)),
-  ];
+  ]);
   return {
     cluster,
     members: members.map((member) => ({ ...member, condition: conditionOf(member, members) })),

@@ -2,8 +2,8 @@
 import type { ClusterResponse } from "../epoxy-client/src/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
-import { type Finding, failure, finding } from "./finding.ts";
-import { type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
+import { type Finding, failure, finding, warning } from "./finding.ts";
+import { type Advisory, type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
 
 /** Whether to report what the servers know of these services, because they are not checked directly. */
 export type FromServers = { readonly store: boolean; readonly temporal: boolean };
@@ -20,6 +20,7 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
     ...members.flatMap((each) => [...checkMember(each, { cluster, members, hasQuorum }), ...checkWorker(each), ...checkStalls(each)]),
     ...certificates,
     ...members.flatMap(checkSettings),
+    ...members.flatMap(checkAdvisories),
     ...checkVersions(members),
     checkFormat(cluster, members),
     ...checkTombstones(cluster),
@@ -49,7 +50,9 @@ function isGone({ reachable, refuses, tlsHint, ownProblems }: Health): boolean {
 
 /** A server is ready only while its store is durable and has free space, and it reports the store's other problems as warnings. */
 function storesByServers(members: readonly Health[]): Finding[] {
-  const healthy = members.filter(({ ready, warnings = [] }) => ready && warnings.length === 0);
+  const healthy = members.filter(
+    ({ ready, warnings = [], advisories = [] }) => ready && warnings.length === 0 && advisories.every(isAboutClock),
+  );
   return namesByStore(healthy).map(([store, names]) => finding(store, true, `no problem reported by ${names.join(", ")}`, ""));
 }
 
@@ -179,6 +182,15 @@ function checkSettings(member: Health): Finding[] {
   const { settingsProblems = [] } = member;
   const remedy = "correct its files before its next restart, and run `epoxy config check` there";
   return settingsProblems.map((problem) => finding(`${checkNameOf(member)} settings`, false, problem, remedy));
+}
+
+function isAboutClock({ code }: Advisory): boolean {
+  return code === "clockSkew";
+}
+
+function checkAdvisories(member: Health): Finding[] {
+  const { advisories = [], store } = member;
+  return advisories.map((each) => warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message));
 }
 
 function checkWorker(member: Health): Finding[] {

@@ -7,6 +7,9 @@ export type Database = NonNullable<ClusterResponse["store"]>;
 export const WORKER_REMEDY =
   "run `epoxy start` or `epoxy worker` there, with the store of its server. Without a worker it cannot join, leave or coordinate a membership change";
 
+/** A warning that affects neither the summary nor an exit code. `message` has the form "what: remedy". */
+export type Advisory = { readonly code: string; readonly message: string };
+
 export type Health = {
   readonly id: number;
   readonly name: string;
@@ -47,6 +50,7 @@ export type Health = {
   readonly stalls: readonly Stall[];
   /** Problems of its store that leave it ready, such as missing Redis permissions or a long-held snapshot, each as "what: remedy". */
   readonly warnings?: readonly string[];
+  readonly advisories?: readonly Advisory[];
 };
 
 /** A datacenter's own report. Older builds omit some fields. */
@@ -54,6 +58,7 @@ export type OwnView = Progress & {
   readonly build?: string;
   readonly store?: Database;
   readonly settingsProblems?: readonly string[];
+  readonly advisories?: readonly Advisory[];
   readonly processes?: readonly { readonly format: number }[];
   readonly hasWorker?: boolean | null;
   readonly status?: string;
@@ -64,7 +69,8 @@ export type OwnView = Progress & {
 };
 export type MemberReport = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
 
-type ReportedField = "build" | "knowsFormat" | "hasWorker" | "hears" | "ownProblems" | "untold" | "settingsProblems" | "stalls";
+type ReportedField =
+  "build" | "knowsFormat" | "hasWorker" | "hears" | "ownProblems" | "untold" | "settingsProblems" | "advisories" | "stalls";
 
 /** The fields that do not depend on whether the datacenter's API can be reached from here. */
 export function reportedFields(
@@ -72,7 +78,7 @@ export function reportedFields(
   reported: MemberReport | undefined,
 ): Pick<Health, "id" | "name" | "apiUrl" | "votes" | ReportedField> {
   const { id, name, apiUrl } = member;
-  const { build = null, settingsProblems = [], processes, peers } = reported?.own ?? {};
+  const { build = null, settingsProblems = [], advisories = [], processes, peers } = reported?.own ?? {};
   const ids = (reachable: boolean) => peers?.filter((peer) => peer.reachable === reachable).map((peer) => peer.id) ?? [];
   const hears = peers === undefined ? null : { heard: ids(true), silent: ids(false) };
   return {
@@ -87,6 +93,7 @@ export function reportedFields(
     ownProblems: reported?.own == null ? null : (reported.own.problems ?? []),
     untold: reported?.error ?? null,
     ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
+    ...(advisories.length === 0 ? {} : { advisories }),
     stalls: stallsOf(reported?.own ?? {}),
   };
 }

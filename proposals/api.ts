@@ -71,6 +71,8 @@ export type PeerHealth = {
   readonly epoch: number;
   readonly status: ReplicaStatus | null;
   readonly lag: number;
+  /** By how much its wall clock is certainly ahead of this one, or behind if negative. Null without a recent response. */
+  readonly clockAheadMs: number | null;
 };
 
 /** The number of tombstones, and an estimate of the space that they take in the store. */

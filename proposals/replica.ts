@@ -182,6 +182,7 @@ function report(parts: Parts): ReplicaReport {
         epoch: peer?.epoch ?? 0,
         status: peer?.status ?? null,
         lag: lagOf(ctx, id),
+        clockAheadMs: parts.syncer.clockAheadMs(id),
       };
     }),
     quorum,

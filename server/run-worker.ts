@@ -58,6 +58,7 @@ async function listenForMetrics(components: Components, durability: () => readon
     metrics: metrics.registry,
     ...components.liveSettings,
     hosts: hostsOf(settings),
+    storeAdvisories: components.safetyCheck.advisories,
     readyProblems: () => [
       ...durability(),
       ...(temporalIsReachable() ? [] : [`Temporal cannot be reached at ${temporalAddress(settings)}`]),

@@ -30,6 +30,7 @@ export function registerClusterCommands(program: Command): void {
     .option("--failover <mode>", failoverOption)
     .option("--temporal <address>", "this datacenter's Temporal (or EPOXY_TEMPORAL, or TEMPORAL_ADDRESS)")
     .option("--temporal-namespace <name>", "its namespace (or EPOXY_TEMPORAL_NAMESPACE)")
+    .option("--strict", "count warnings as problems, so that they also give exit code 1")
     .addHelpText(
       "after",
       "\nThe token goes only to the addresses that you give. To see whether each datacenter takes it, give all of them with --api.\n\nExamples:\n  epoxy doctor\n  epoxy doctor --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233",

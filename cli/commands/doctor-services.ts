@@ -1,5 +1,5 @@
 import type { Connection } from "@temporalio/client";
-import { type Finding, failure, finding } from "../../health/finding.ts";
+import { type Finding, failure, finding, warning } from "../../health/finding.ts";
 import { temporalMinorMin } from "../../scripts/tools.mjs";
 import { live } from "../../server/access/live.ts";
 import { Secret } from "../../server/access/secret.ts";
@@ -14,8 +14,12 @@ export async function checkStore({ storeUrl }: StoreSettings, settingsProblems: 
     return settingsProblems.map((problem) => finding(database, false, problem, "correct the flag or variable, and run this again"));
   const diagnosis = await (await inspectStore(storeUrl)).diagnose();
   if (!diagnosis.isUsable) return [finding(database, false, diagnosis.what, diagnosis.fix)];
-  if (diagnosis.problems.length === 0) return [finding(database, true, "keeps what it acknowledges", "")];
-  return diagnosis.problems.map((problem) => failure(database, problem));
+  const { problems, advisories = [] } = diagnosis;
+  const findings = [
+    ...problems.map((problem) => failure(database, problem)),
+    ...advisories.map(({ message }) => warning(database, message)),
+  ];
+  return findings.length === 0 ? [finding(database, true, "keeps what it acknowledges", "")] : findings;
 }
 
 const temporalTimeoutMs = 5_000;

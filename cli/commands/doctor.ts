@@ -4,7 +4,7 @@ import { connect } from "node:tls";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { Member } from "../../epoxy-client/src/types.ts";
 import { clusterFindings, type FromServers } from "../../health/checks.ts";
-import { type Finding, failure, finding } from "../../health/finding.ts";
+import { type Finding, failure, finding, warningsAsProblems } from "../../health/finding.ts";
 import { WORKER_REMEDY } from "../../health/member.ts";
 import { type Summary, summarize } from "../../health/summary.ts";
 import { isNodeTooOld, nodeWanted } from "../../scripts/tools.mjs";
@@ -18,7 +18,7 @@ import { json, line, table } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
 import { checkStore, checkTemporal } from "./doctor-services.ts";
 
-type Options = StoreOptions & { readonly temporal?: string; readonly temporalNamespace?: string };
+type Options = StoreOptions & { readonly temporal?: string; readonly temporalNamespace?: string; readonly strict?: boolean };
 
 const certificateTimeoutMs = 3_000;
 /** In place of the name of a database, if no server responds. */
@@ -30,27 +30,30 @@ export const doctor = withClient<Options>(async (context) => {
   const temporal = context.options.temporal ?? env("EPOXY_TEMPORAL") ?? env("TEMPORAL_ADDRESS");
   const namespace = context.options.temporalNamespace ?? env("EPOXY_TEMPORAL_NAMESPACE") ?? null;
   const cluster = await checkCluster(context, { store: store === null, temporal: temporal === undefined });
-  const findings = [
+  const results = [
     checkNode(),
     ...cluster.findings,
     ...(store === null ? [] : await checkStore(store, problems)),
     ...(temporal === undefined ? [] : await checkTemporal(temporal, namespace)),
   ];
+  const findings = context.options.strict === true ? warningsAsProblems(results) : results;
   const wrong = findings.filter((each) => !each.ok);
   const count = `${wrong.length === 0 ? "no" : wrong.length} ${wrong.length === 1 ? "problem" : "problems"} found`;
   const where = wrong.length === 0 ? "" : ` (${[...new Set(wrong.map(({ check }) => check))].join(", ")})`;
+  const warnings = findings.filter((each) => each.ok && each.warning === true).length;
+  const warned = warnings === 0 ? "" : `, ${warnings} ${warnings === 1 ? "warning" : "warnings"}`;
   // A healthy cluster does not explain the other findings, so the line names them.
-  const summary = cluster.state === "healthy" ? `${count}${where}; ${cluster.text}` : cluster.text;
+  const summary = cluster.state === "healthy" ? `${count}${where}${warned}; ${cluster.text}` : cluster.text;
   // `mend` is the deprecated name of `fix`.
   if (context.json) json({ ok: wrong.length === 0, findings: findings.map((each) => ({ ...each, mend: each.fix })), summary });
   else {
     line(
       table(
         ["", "check", "found"],
-        findings.map((each) => [each.ok ? "ok" : "BAD", each.check, each.found]),
+        findings.map((each) => [each.ok ? (each.warning === true ? "warn" : "ok") : "BAD", each.check, each.found]),
       ),
     );
-    for (const each of wrong) if (each.fix !== null) line(`${each.check}: ${each.fix}`);
+    for (const each of findings) if (each.fix !== null) line(`${each.check}: ${each.fix}`);
     const isUnchecked = (name: string) => !findings.some(({ check }) => check.endsWith(name));
     if (store === null) for (const database of cluster.databases.filter(isUnchecked)) line(notChecked(database));
     if (isUnchecked("Temporal")) line("Temporal was not checked: give --temporal HOST:PORT (or EPOXY_TEMPORAL).");

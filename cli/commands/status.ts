@@ -29,8 +29,10 @@ export const status = withClient<{ readonly check?: boolean }>(async (context) =
       state,
       summary: text,
     });
-  } else if (isCheck) line(text);
-  else {
+  } else if (isCheck) {
+    for (const member of members) printAdvisories(member);
+    line(text);
+  } else {
     if (members.length > 0) printDetails(cluster, members);
     note(text);
   }
@@ -47,6 +49,7 @@ function printDetails(cluster: ClusterResponse, members: readonly Health[]): voi
     const faults = conditionOf(member, members) === "ready" ? [] : problems;
     if (member.hasWorker === false) note(`${name}: it has no worker: ${WORKER_REMEDY}`);
     for (const text of [...faults, ...stalls.map(({ found }) => found), ...warnings, ...settingsProblems]) note(`${name}: ${text}`);
+    printAdvisories(member);
   }
   const stores = namesByStore(members);
   // Redis is the default, so a cluster that uses nothing else needs no line.
@@ -54,6 +57,10 @@ function printDetails(cluster: ClusterResponse, members: readonly Health[]): voi
     note(`stores: ${stores.map(([store, names]) => `${store} in ${names.join(", ")}`).join("; ")}`);
   note(`cluster: ${cluster.name}, epoch: ${cluster.epoch}, coordinator: ${coordinatorName(cluster)}`);
   if (cluster.reconfiguration?.phase !== "settled") note(describeChange(cluster));
+}
+
+function printAdvisories({ name, advisories = [] }: Health): void {
+  for (const { message } of advisories) note(`${name}: ${message}`);
 }
 
 function terminalRow(member: Health, all: readonly Health[]): Row {

@@ -172,6 +172,22 @@ groups:
           {
             summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and refuses writes when it is full",
           }
+      - alert: EpoxyAofRewriteFailing
+        expr: max by (job, cluster, datacenter) (epoxy_redis_aof_rewrite_failures * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations: { summary: "the Redis of {{ $labels.datacenter }} fails to rewrite its append-only file, which keeps growing" }
+      - alert: EpoxyClockSkew
+        # Workers count too, because they may run on other machines.
+        expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 10
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off from its peers" }
+      - alert: EpoxyClockSkewCritical
+        expr: max by (job, cluster, datacenter) (epoxy_clock_skew_seconds * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 60
+        for: 1m
+        labels: { severity: page }
+        annotations: { summary: "a clock in {{ $labels.datacenter }} is {{ $value | humanizeDuration }} off, so requests can fail" }
       - alert: EpoxyCertificateExpiring
         # The share of the lifetime keeps short-lived certificates that are renewed automatically from firing this all the time.
         expr: min by (job, cluster, datacenter, certificate) ((epoxy_certificate_not_after_timestamp_seconds - time() < clamp_max((epoxy_certificate_not_after_timestamp_seconds - epoxy_certificate_not_before_timestamp_seconds) / 4, 21 * 86400)) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)

@@ -1,7 +1,7 @@
 /** What a server needs from a store in a database, Redis or PostgreSQL, besides the `Store` port. */
 import type { Formats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import type { Logger } from "../ports.ts";
+import type { Advisory, Logger } from "../ports.ts";
 import type { TransactionalStore } from "./transaction.ts";
 
 export type DatabaseStoreOptions = {
@@ -41,6 +41,10 @@ export type StoreUsage = {
   readonly usedBytes: number;
   /** The maxmemory of Redis. Null if it has none, and with PostgreSQL, which does not know the size of its disk. */
   readonly capacityBytes: number | null;
+  /** The part of `usedBytes` that is the change stream: its entries in Redis, or its table and index in PostgreSQL. */
+  readonly changesBytes: number;
+  /** Redis only: the size of its append-only file, and the consecutive failures to rewrite it. */
+  readonly aof?: { readonly bytes: number; readonly rewriteFailures: number };
 };
 
 export type DatabaseStore = TransactionalStore & {
@@ -53,6 +57,8 @@ export type DatabaseStore = TransactionalStore & {
   checkCapacity(): Promise<string | null>;
   /** Redis: the permissions that it does not grant. PostgreSQL: a long-held snapshot, or processes with different failover settings. */
   checkWarnings(): Promise<StoreWarning[]>;
+  /** Redis only: failing rewrites of its append-only file, and replication. */
+  checkAdvisories?(): Promise<Advisory[]>;
   /** PostgreSQL only: the age of the oldest snapshot in transactions, as of the last `checkWarnings`. */
   oldestSnapshotAge?(): number;
   /** Its cost does not depend on the number of keys. @throws Error if the database is unreachable or refuses the query */
@@ -63,7 +69,7 @@ export type DatabaseStore = TransactionalStore & {
 
 export type Diagnosis =
   /** Each problem has the form "what is wrong: what to do". */
-  | { readonly isUsable: true; readonly problems: readonly string[] }
+  | { readonly isUsable: true; readonly problems: readonly string[]; readonly advisories?: readonly Advisory[] }
   /** The checks could not run, for example because the database is unreachable or refuses the password. */
   | { readonly isUsable: false; readonly what: string; readonly fix: string };
 

@@ -12,6 +12,7 @@ import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { PeerRefused } from "../ports.ts";
 import { within } from "../timers.ts";
+import { type ClockOffsets, createClockOffsets } from "./clock-offsets.ts";
 import type { MedianClock } from "./median-clock.ts";
 
 export type Syncer = {
@@ -20,6 +21,7 @@ export type Syncer = {
   reply(request: PeerRequestOf<"sync">, from: ReplicaId): Promise<PeerReply>;
   /** The floor that this replica advertises, as of the last round. */
   advertisedFloor(): Frontier;
+  readonly clockAheadMs: ClockOffsets["aheadMs"];
 };
 
 type State = {
@@ -29,14 +31,17 @@ type State = {
   /** Members whose sync is still in flight. They are skipped, so that a slow one does not hold up the others. */
   readonly pending: Set<ReplicaId>;
   readonly medianClock: MedianClock;
+  readonly clockOffsets: ClockOffsets;
 };
 
 export function createSyncer(ctx: Context, medianClock: MedianClock): Syncer {
-  const state: State = { advertisedFloor: [], digest: "0".repeat(32), pending: new Set(), medianClock };
+  const clockOffsets = createClockOffsets(ctx.clock);
+  const state: State = { advertisedFloor: [], digest: "0".repeat(32), pending: new Set(), medianClock, clockOffsets };
   return {
     runRound: () => syncRound(ctx, state),
     reply: (request, from) => handleSync(ctx, state, request, from),
     advertisedFloor: () => state.advertisedFloor,
+    clockAheadMs: clockOffsets.aheadMs,
   };
 }
 
@@ -73,11 +78,14 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     const before = ctx.health.getOrAdd(peer).sync?.chainEpoch;
     ctx.health.recordSync(peer, reply);
     state.medianClock.record(peer, reply.wallMs, roundTripMs);
+    state.clockOffsets.record(peer, reply.wallMs, roundTripMs);
     // The member has been behind for two rounds. If it knew a live address, it would have fetched the links by now.
     if (reply.chainEpoch < newest && reply.chainEpoch === before) await sendLinks(ctx, peer, reply.chainEpoch);
     if (reply.chainEpoch > newest) await fetchChain(ctx, peer);
   } catch (error) {
     ctx.fatal(error);
+    if (error instanceof PeerRefused && error.wallMs !== null)
+      state.clockOffsets.record(peer, error.wallMs, ctx.clock.monotonicMs() - startMs);
     // A 5xx status may come from a proxy whose server is down.
     if (error instanceof PeerRefused && error.status < 500) ctx.health.recordRefusal(peer, error.message);
     if (!ctx.stop.signal.aborted) ctx.health.recordFailure(peer, (error as Error).message);

@@ -71,6 +71,7 @@ export function checkPeerHeaders(
     throw new EpoxyError(
       "unauthenticated",
       `epoxy-timestamp differs by more than ${PEER_CLOCK_WINDOW_MS / 1000} s from the clock here: set the clocks of both machines`,
+      { wallMs },
     );
   }
   const bodyHash = headers[BODY_HASH];

@@ -4,7 +4,7 @@
  */
 import { Agent, type Dispatcher } from "undici";
 import type { Addressed, FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
-import { type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
+import { type Advisory, type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, Member } from "../../protocol/types.ts";
 import type { Live } from "../access/live.ts";
@@ -70,6 +70,8 @@ export type OwnView = {
   readonly problems: readonly string[];
   /** Problems of its store that leave it ready. Older builds omit them. */
   readonly warnings?: readonly string[];
+  /** Older builds omit them. */
+  readonly advisories?: readonly Advisory[];
   /** Its wall clock when it responded. Older builds omit it. */
   readonly wallMs?: number;
   /** Only in an overview: by how much its clock is certainly ahead of the querying server's, or behind if negative. */

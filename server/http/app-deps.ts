@@ -1,7 +1,7 @@
 import type { FastifyBaseLogger } from "fastify";
 import type { buildConnector } from "undici";
 import type { Replica } from "../../proposals/api.ts";
-import type { Clock, Meter, Random, Store } from "../../proposals/ports.ts";
+import type { Advisory, Clock, Meter, Random, Store } from "../../proposals/ports.ts";
 import type { Formats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { MemberFields } from "../../protocol/parse-member.ts";
@@ -70,6 +70,7 @@ export type AppDeps = {
   readonly takeover: (timeoutMs: number) => Promise<number>;
   /** Reasons why this process cannot serve that the replica does not report itself, such as the settings of its database. Empty when it can. */
   readonly readyProblems: () => readonly string[];
+  readonly storeAdvisories?: () => readonly Advisory[];
   /** Whether the server is shutting down. Responses then close their connection, so that clients reconnect through their load balancer. */
   readonly isDraining?: () => boolean;
   /** The maximum number of proposals and reads in flight in this process. Further requests get 429. */

@@ -172,18 +172,20 @@ function refusalOf(link: Route, response: Posted): { readonly error: PeerRefused
   let code = "internal";
   let message = `HTTP ${response.status}`;
   let versions: readonly number[] = [];
+  let wallMs: number | null = null;
   try {
     const body = JSON.parse(Buffer.from(response.body).toString("utf8")) as {
-      error?: { code?: unknown; message?: unknown };
+      error?: { code?: unknown; message?: unknown; wallMs?: unknown };
       versions?: unknown;
     } | null;
     if (typeof body?.error?.code === "string") code = body.error.code;
     if (typeof body?.error?.message === "string") message = body.error.message.slice(0, 500);
+    if (typeof body?.error?.wallMs === "number" && Number.isFinite(body.error.wallMs)) wallMs = body.error.wallMs;
     if (Array.isArray(body?.versions)) versions = body.versions.filter((one): one is number => Number.isInteger(one));
   } catch {
     // The server at that address is not Epoxy, so only its status is reported.
   }
-  return { error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`), versions };
+  return { error: new PeerRefused(response.status, code, `${describe(link)} refused: ${message}`, wallMs), versions };
 }
 
 export function describe(link: Pick<Route, "to" | "url">): string {

@@ -21,6 +21,7 @@ import { timeoutOf } from "../http/request-headers.ts";
 import { clusterView } from "./cluster.ts";
 import { addConsoleFiles } from "./console-files.ts";
 import { addConsoleKeyRoutes } from "./console-key.ts";
+import { advisoriesOf } from "./health.ts";
 import { instanceHere, instanceIdOf } from "./instances.ts";
 import { readTokenBase } from "./leases.ts";
 import { candidateCheck } from "./members/candidate-check.ts";
@@ -113,6 +114,7 @@ export async function ownView(
     voters: report.voters,
     problems: [...deps.readyProblems(), ...report.problems],
     warnings: report.warnings ?? [],
+    advisories: advisoriesOf(deps, report),
     settingsProblems: (await deps.settingsProblems?.()) ?? [],
     peers: report.peers.map(({ id, reachable, roundTripMs, lag }) => ({ id, reachable, roundTripMs, lag })),
     openInstances: report.openInstances,

@@ -3,7 +3,7 @@
  * refreshes both for as long as the process runs. A check that cannot run leaves the previous result in effect, so an error never lifts a
  * suspension.
  */
-import type { DatabaseName } from "../../proposals/ports.ts";
+import type { Advisory, DatabaseName } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { systemClock } from "../clock.ts";
 import type { createLogger } from "../telemetry/log.ts";
@@ -24,6 +24,9 @@ export type SafetyCheck = {
   full(): string | null;
   /** Records the result of a capacity check. */
   recordCapacity(found: string | null): void;
+  advisories(): readonly Advisory[];
+  /** Logs each advisory when it appears. */
+  recordAdvisories(found: readonly Advisory[]): void;
   /** The checks whose last run failed although the store is reachable, each with its cause. The previous result stays in effect. */
   failures(): string[];
   /** Runs a check, and records whether it could run. @throws as `check` */
@@ -37,6 +40,7 @@ export function createSafetyCheck(
 ): SafetyCheck {
   let whyUnsafe: string | null = null;
   let full: string | null = null;
+  let advisories: readonly Advisory[] = [];
   const failures = new Map<Subject, string>();
   return {
     whyUnsafe: () => whyUnsafe,
@@ -56,6 +60,11 @@ export function createSafetyCheck(
         else log.error({}, `this datacenter takes no writes: ${found}`);
       }
       full = found;
+    },
+    advisories: () => advisories,
+    recordAdvisories(found) {
+      for (const { code, message } of found) if (!advisories.some((known) => known.code === code)) log.warn({ code }, message);
+      advisories = found;
     },
     failures: () => [...failures.values()],
     async run(subject, store, check) {
@@ -83,5 +92,6 @@ export async function keepChecking(safetyCheck: SafetyCheck, store: DatabaseStor
     // `run` has reported a failure.
     await safetyCheck.run("durability", store, store.checkDurability).then(safetyCheck.recordDurability, () => undefined);
     await safetyCheck.run("capacity", store, store.checkCapacity).then(safetyCheck.recordCapacity, () => undefined);
+    await store.checkAdvisories?.().then(safetyCheck.recordAdvisories, () => undefined);
   }
 }

@@ -4,6 +4,8 @@ import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { RECORD_KINDS } from "../../protocol/wire/records.ts";
+import { clockSkewSeconds } from "./clock-skew.ts";
+import { addGauges } from "./gauge.ts";
 import { addRuntimeMetrics } from "./runtime-metrics.ts";
 import { createCounter, createHistogram, type Labels, type Recorder } from "./series.ts";
 
@@ -254,4 +256,11 @@ function registerGauges(registry: Registry, report: () => ReplicaReport | null, 
   perPeer("epoxy_peer_smoothed_round_trip_seconds", "Smoothed round trip to the peer. Missing while the peer is unreachable.", (p) =>
     p.roundTripMs === null || !p.reachable ? null : p.roundTripMs / 1000,
   );
+  addGauges(registry, [
+    {
+      name: "epoxy_clock_skew_seconds",
+      help: "How far the clock of this process is from those of its peers: the lower median of the absolute differences. Missing while no peer responds.",
+      read: () => clockSkewSeconds(report()?.peers ?? []),
+    },
+  ]);
 }

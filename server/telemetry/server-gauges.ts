@@ -51,6 +51,21 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       },
     },
     {
+      name: "epoxy_change_stream_bytes",
+      help: "The part of the store that is the change stream, including deleted values: its entries in Redis, or its table and index in PostgreSQL.",
+      read: () => usage()?.changesBytes ?? null,
+    },
+    {
+      name: "epoxy_redis_aof_bytes",
+      help: "The size of the append-only file of Redis. Missing with PostgreSQL.",
+      read: () => usage()?.aof?.bytes ?? null,
+    },
+    {
+      name: "epoxy_redis_aof_rewrite_failures",
+      help: "Consecutive failed rewrites of the append-only file of Redis. 0 once a rewrite succeeds. Missing with PostgreSQL.",
+      read: () => usage()?.aof?.rewriteFailures ?? null,
+    },
+    {
       name: "epoxy_keys",
       help: "Keys in this datacenter, without deleted ones, as of the last count. Missing until the first count.",
       read: () => state.keys() ?? report().keys,

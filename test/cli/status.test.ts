@@ -231,3 +231,21 @@ test("on a terminal, status shows each datacenter's role and health", async (t) 
   assert.match(stdout, /^ID +NAME +ROLE +HEALTH +EPOCH +LATENCY +API\n1 +dc-1 +voter +ready +4 +\d+ ms /);
   assert.match(stdout, /^3 +dc-3 +voter +down .*\n4 +dc-4 +learner +ready /m);
 });
+
+test("status and doctor print advisories, and only doctor --strict fails for them", async (t) => {
+  const advisories = [
+    { code: "clockSkew", message: "Its clock is off: set it" },
+    { code: "redisHasReplicas", message: "Redis has a replica: detach it" },
+  ];
+  const run = await serve(t, [up, { own: { advisories } }, up]);
+  const stderr = advisories.map(({ message }) => `dc-2: ${message}\n`).join("");
+  assert.deepEqual(await run("status", "--check"), { code: 0, stdout: "all 3 voters are ready; writes survive 1 failure\n", stderr });
+  assert.ok((await run("status")).stderr.startsWith(stderr));
+  const { code, stdout } = await run("doctor");
+  assert.equal(code, 0);
+  assert.match(stdout, /^warn\tdatacenter 2 \(dc-2\) clock skew\tIts clock is off$/m);
+  assert.match(stdout, /^ok\tRedis\tno problem reported by dc-1, dc-3$/m);
+  assert.match(stdout, /^datacenter 2 \(dc-2\) Redis: detach it\nno problems found, 2 warnings;/m);
+  assert.ok(JSON.parse((await run("doctor", "--json")).stdout).findings.every(({ ok }) => ok));
+  assert.equal((await run("doctor", "--strict")).code, 1);
+});

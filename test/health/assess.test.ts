@@ -85,3 +85,8 @@ test("a datacenter in no cluster refers to another console, and not to a flag", 
   const cluster = { clusterId: null, epoch: 0, coordinator: null, replica: { id: null, status: "joining" }, replicas: [] };
   assert.match(assess({ cluster, datacenters: [] }).summary.text, /is in no cluster.*by opening its console$/);
 });
+
+test("an advisory is listed with the problems, and leaves the summary healthy", () => {
+  const changes = { 2: { advisories: [{ code: "redisHasReplicas", message: "Redis has a replica: detach it" }] } };
+  assert.deepEqual([assessed(changes).summary.state, problemsOf(changes)], ["healthy", ["datacenter 2 (dc-2) Redis: Redis has a replica"]]);
+});

@@ -186,6 +186,41 @@ const namedStates: readonly State[] = [
     change: (all) => set(all, "server-1", { epoxy_store_used_bytes: stays(960) }),
     alerts: ["EpoxyStoreFilling paris", "EpoxyStoreAlmostFull paris"],
   },
+  {
+    name: "AOF rewrites fail",
+    change: (all) => set(all, "server-1", { epoxy_redis_aof_rewrite_failures: stays(1) }),
+    alerts: ["EpoxyAofRewriteFailing paris"],
+  },
+  {
+    name: "an AOF rewrite has just failed",
+    change: (all) => set(all, "server-1", { epoxy_redis_aof_rewrite_failures: "0x70 1x10" }),
+    alerts: [],
+  },
+  { name: "a clock is 9 s off", change: (all) => inThree(all, { epoxy_clock_skew_seconds: stays(9) }), alerts: [] },
+  {
+    name: "a worker's clock is 30 s off",
+    change: (all) => set(all, "worker-3", { epoxy_clock_skew_seconds: stays(30) }),
+    alerts: ["EpoxyClockSkew osaka"],
+  },
+  {
+    name: "a wrong clock cuts off a datacenter with a peer secret",
+    change: (all) => {
+      inThree(all, { epoxy_clock_skew_seconds: stays(3_600), epoxy_ready: stays(0), epoxy_quorum: stays(0), ...noPeers });
+      unheard(all);
+    },
+    alerts: ["EpoxyClockSkew osaka", "EpoxyClockSkewCritical osaka", "EpoxyDatacenterAway 3", "EpoxyNoQuorum server-3"],
+  },
+  {
+    name: "the clocks of the two voters that are up differ",
+    change: (all) => {
+      for (const id of [1, 2]) set(all, `server-${id}`, { epoxy_clock_skew_seconds: stays(3_600) });
+      unheard(all);
+    },
+    alerts: [
+      "EpoxyDatacenterAway 3",
+      ...["paris", "tokyo"].flatMap((name) => [`EpoxyClockSkew ${name}`, `EpoxyClockSkewCritical ${name}`]),
+    ],
+  },
   { name: "a certificate has a month left", change: (all) => certificate(all, 90 * DAY, 30 * DAY), alerts: [] },
   { name: "a certificate for a day has 8 hours left", change: (all) => certificate(all, DAY, DAY / 3), alerts: [] },
   { name: "a certificate has 20 days left", change: (all) => certificate(all, 365 * DAY, 20 * DAY), alerts: expiry.slice(0, 1) },

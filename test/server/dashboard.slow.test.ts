@@ -102,6 +102,21 @@ test("graphs leave out workers, other clusters, and the datacenters that are not
   );
 });
 
+test("clock skew and the append-only file are shown by datacenter", options, () => {
+  const all = healthy();
+  set(all, "server-2", {
+    epoxy_clock_skew_seconds: stays(30),
+    epoxy_redis_aof_bytes: stays(900),
+    epoxy_redis_aof_rewrite_failures: stays(2),
+  });
+  check(
+    all,
+    shows("Clock skew", { tokyo: 30 }),
+    shows("Redis append-only file", { tokyo: 900 }),
+    shows("Failed AOF rewrites", { tokyo: 2 }),
+  );
+});
+
 test("every query is valid, selects by cluster, and has no address or id in its labels or legend", options, () => {
   for (const { expr, legendFormat } of dashboardQueries) {
     assert.match(expr, /cluster="\$cluster"/);

@@ -2,6 +2,7 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdirSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -65,6 +66,11 @@ export async function startRedis({ args: more = [], configuration }: StartRedisO
   }
   await rm(folder, leftovers);
   throw lastError;
+}
+
+/** Makes AOF rewrites of the Redis with this data folder fail at their start: a folder takes the name of the new manifest. */
+export function blockAofRewrites(folder: string): void {
+  mkdirSync(join(folder, "appendonlydir", "temp-appendonly.aof.manifest"));
 }
 
 type Running = { process: ChildProcess; readonly port: number; readonly folder: string; readonly args: readonly string[] };

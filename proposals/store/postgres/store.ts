@@ -12,7 +12,7 @@ import { type Link, openLink } from "./link.ts";
 import { backendReads, headReads, tombstoneIndex } from "./reads.ts";
 import type { Read } from "./session.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
-import { countKeys, tableBytes } from "./usage.ts";
+import { countKeys, readUsage } from "./usage.ts";
 
 /** The row `head` stays locked until a commit is durable, so a second batch in flight would only wait. Batches grow instead. */
 const GROUP_COMMIT = { batchesInFlightMax: 1, batchTransactionsMax: 512 } as const;
@@ -56,7 +56,7 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
         return checkWarnings(query, dialect, { snapshot, failover: address.failover, head: await readHead(query, dialect) });
       }),
     oldestSnapshotAge: () => snapshotAge,
-    usage: () => link.use(async ({ query, dialect }) => ({ usedBytes: await tableBytes(query, dialect), capacityBytes: null })),
+    usage: () => link.use(({ query, dialect }) => readUsage(query, dialect)),
     countKeys: () => link.use(({ query, dialect }) => countKeys(query, dialect)),
   };
 }

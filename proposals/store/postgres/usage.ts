@@ -1,8 +1,14 @@
 /** Measures the size of a replica's data, with queries that an ordinary role may run. */
+import type { StoreUsage } from "../database.ts";
 import { afterPrefix, stateName } from "../keys.ts";
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { bytea } from "./layout.ts";
+
+export async function readUsage(query: Query, dialect: Dialect): Promise<StoreUsage> {
+  const [[changesBytes] = []] = await query("SELECT pg_total_relation_size(to_regclass($1))", [`${dialect.s}.changes`]);
+  return { usedBytes: await tableBytes(query, dialect), capacityBytes: null, changesBytes: Number(changesBytes) };
+}
 
 /** The disk space of the replica's tables and indexes, with the shards on all Citus data nodes. */
 export async function tableBytes(query: Query, { engine, s }: Dialect): Promise<number> {

@@ -1,5 +1,6 @@
 /** Checks that Redis is durable: that acknowledged writes survive a power loss and a restart. */
 import { KEY_PREFIXES, LEASE_PREFIX } from "../keys.ts";
+import { busyReplyOf, describeError } from "./errors.ts";
 
 export type Call = (...command: string[]) => Promise<unknown>;
 /** Runs commands as the default user, over one connection. */
@@ -42,7 +43,7 @@ export const DEFAULT_USER_LINE = "user default off ~* &* +@all";
 export function createDurabilityCheck(asDefaultUser: AsDefaultUser): (call: Call) => Promise<string[]> {
   let run: string | null = null;
   let beginsFile = false;
-  return async (call) => {
+  const check = async (call: Call): Promise<string[]> => {
     const settings = new Map<string, string | null>();
     for (const [name] of SETTINGS) settings.set(name, await settingOf(call, name));
     // Read after the settings, so that it shows any rewrite that a change of them has started.
@@ -61,6 +62,13 @@ export function createDurabilityCheck(asDefaultUser: AsDefaultUser): (call: Call
       problems.push("Redis is writing what may be its first append-only file, and keeps nothing until that is complete: wait until it is.");
     return [...problems, ...diskProblems(info), ...(await snapshotProblems(call, info)), ...(await replayProblems(call, asDefaultUser))];
   };
+  return (call) =>
+    check(call).catch((error: unknown) => {
+      // A busy Redis keeps its connections open, so nothing else gives `/readyz` the cause.
+      const busy = busyReplyOf(error);
+      if (busy === null) throw error;
+      return [`Redis ${describeError(busy)}.`];
+    });
 }
 
 function problemsOf(settings: ReadonlyMap<string, string | null>, info: string): string[] {
@@ -139,11 +147,12 @@ async function settingOf(call: Call, name: string): Promise<string | null> {
   return value === undefined ? null : value.toString();
 }
 
-/** null: Redis refuses the command. @throws any other error */
+/** null: Redis refuses the command. @throws any other error, and BUSY, which says nothing about the command */
 export async function unlessRefused<T>(reply: Promise<T>): Promise<T | null> {
   try {
     return await reply;
   } catch (error) {
+    if (busyReplyOf(error) !== null) throw error;
     for (const each of [error, (error as Error).cause]) if ((each as Error | undefined)?.name === "ReplyError") return null;
     throw error;
   }

@@ -1,6 +1,12 @@
 /** Explains why a Redis cannot be used, from the error of Redis or of the connection: what is wrong, and what to do. */
 const KNOWN: readonly (readonly [RegExp, what: string, fix: string])[] = [
   [/^LOADING/, "is still reading its data from disk", "wait"],
+  [/^BUSY /, "is blocked by a long script", "wait for it to end, or run 'SCRIPT KILL' as a Redis administrator"],
+  [
+    /^\w+_mode:sentinel/,
+    "is a Sentinel, which is unsupported because a failover can lose acknowledged writes",
+    "give the URL of a Redis that no Sentinel manages, or use PostgreSQL for failover",
+  ],
   [/^(WRONGPASS|NOAUTH)/, "refuses the user or password", "correct them in its URL, or in EPOXY_STORE_PASSWORD or its file"],
   [
     /^NOPERM/,
@@ -51,6 +57,20 @@ export function explain(error: unknown): { readonly what: string; readonly fix: 
 export function describeError(error: unknown): string {
   const { what, fix } = explain(error);
   return `${what}: ${fix}`;
+}
+
+/** A Sentinel only replies that it does not know a command. @returns an error with its mode, for `explain`, or else `error` itself */
+export async function detectSentinel(error: unknown, readInfo: () => Promise<unknown>): Promise<unknown> {
+  if (!(error instanceof Error && error.message.startsWith("ERR unknown command"))) return error;
+  // Valkey names the field server_mode.
+  const [mode] = /^(redis|server)_mode:sentinel/m.exec(`${await readInfo().catch(() => "")}`) ?? [];
+  return mode === undefined ? error : new Error(mode, { cause: error });
+}
+
+/** The BUSY reply that is this error or its cause, or null. */
+export function busyReplyOf(error: unknown): Error | null {
+  if (!(error instanceof Error)) return null;
+  return error.message.startsWith("BUSY ") ? error : busyReplyOf(error.cause);
 }
 
 export function isLoading(error: unknown): boolean {

@@ -1,7 +1,8 @@
 /** Inspects a Redis without opening a store on it, for `epoxy doctor`, `epoxy dev` and benchmarks. */
 import type { Inspector } from "../database.ts";
+import { checkAdvisories } from "./advisories.ts";
 import { createDurabilityCheck } from "./durability.ts";
-import { explain } from "./errors.ts";
+import { detectSentinel, explain } from "./errors.ts";
 import { createMaxmemoryCheck } from "./maxmemory.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser, queryRedis } from "./probe.ts";
@@ -24,9 +25,9 @@ export function inspectRedis(url: string, timeoutMs?: number): RedisInspector {
         const full = await createMaxmemoryCheck()(call);
         if (full !== null) problems.push(full);
         const missing = await checkPermissions(parseRedisUrl(url).username, call, asDefaultUser);
-        return { isUsable: true, problems: [...problems, ...missing.map(({ text }) => text)] };
+        return { isUsable: true, problems: [...problems, ...missing.map(({ text }) => text)], advisories: await checkAdvisories(call) };
       } catch (error) {
-        const { what, fix } = explain(error);
+        const { what, fix } = explain(await detectSentinel(error, () => call("INFO", "server")));
         return { isUsable: false, what, fix };
       }
     },

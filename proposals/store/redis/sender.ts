@@ -13,7 +13,7 @@ import { outcomesName, SETS } from "../keys.ts";
 import { createBatchHistory } from "./batch-history.ts";
 import { commandOf, startOf, WrittenCommand } from "./command.ts";
 import type { Call } from "./durability.ts";
-import { describeError, isLoading } from "./errors.ts";
+import { describeError, detectSentinel, isLoading } from "./errors.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { type CheckOrder, packBatch, parseOutcome } from "./pack.ts";
 import type { Script } from "./scripts.ts";
@@ -262,9 +262,10 @@ export function createSender({
 
   redis.on("ready", () => {
     const mine = ++connection;
-    connected(() => mine !== connection || isClosed || isOutdated).catch((error: Error) => {
+    connected(() => mine !== connection || isClosed || isOutdated).catch(async (error: Error) => {
+      const cause = await detectSentinel(error, () => redis.call("INFO", "server"));
       if (mine !== connection) return;
-      reportError(describeError(error));
+      reportError(describeError(cause));
       redis.stream.destroy();
     });
   });
@@ -317,7 +318,7 @@ export function createSender({
 /** With its memory full, Redis stops the script at its first write. So the batch was not applied. */
 function refusalOf(error: Error): Error {
   if (/^OOM\b|\bOOM command not allowed/.test(error.message)) {
-    return new EpoxyError("storageFull", "Redis has reached its maxmemory: raise that, then delete keys", {}, { cause: error });
+    return new EpoxyError("storageFull", "Redis has reached its maxmemory: raise that limit", {}, { cause: error });
   }
   return REFUSALS.test(error.message) ? notReady(error) : inDoubt(error);
 }

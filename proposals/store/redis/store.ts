@@ -11,10 +11,12 @@ import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { createChecksumCodec } from "../record-codec.ts";
 import { createStore } from "../transaction.ts";
+import { checkAdvisories } from "./advisories.ts";
 import { createRedis } from "./connection.ts";
 import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
-import { createMaxmemoryCheck, readUsage } from "./maxmemory.ts";
+import { readUsage } from "./info.ts";
+import { createMaxmemoryCheck } from "./maxmemory.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser } from "./probe.ts";
@@ -80,7 +82,8 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     whyUnusable: sender.whyUnusable,
     checkDurability: () => checkDurability((...command) => sender.call(command)),
     checkCapacity: () => checkMaxmemory((...command) => sender.call(command)),
-    usage: () => readUsage((...command) => sender.call(command)),
+    checkAdvisories: () => checkAdvisories((...command) => sender.call(command)),
+    usage: () => readUsage((...command) => sender.call(command), prefix),
     checkWarnings: () => checkPermissions(redis.options.username ?? "", (...command) => sender.call(command), asDefaultUser),
   };
 }
