@@ -19,7 +19,7 @@ const GROUPS = {
     "blink",
     "datacenter lost",
   ],
-  members: ["add", "remove", "replace", "learner", "turn", "newer format", "lost meanwhile", "lost while frozen"],
+  members: ["add", "remove", "replace", "learner", "turn", "swap", "newer format", "lost meanwhile", "lost while frozen"],
   message: ["lost", "reply lost", "twice", "late", "nobody there", "over a limited link", "abandoned on a limited link"],
   store: ["requestLost", "replyLost", "unreachable", "doubtNotDone", "doubtDone", "crashBefore", "crashAfter"],
   "died after": ["initial", "preaccepted", "accepted", "committed", "executed", "replica", "chain", "close", "progress", "slots", "value"],

@@ -199,6 +199,7 @@ function drawPartition(
 /** Adds, removes, replaces and destroys datacenters. It never destroys more than the newest epoch tolerates. */
 async function changeMembers({ world, cluster, ledger, faults }: FaultDeps, rng: Rng, state: State): Promise<void> {
   let [changes, losses] = [faults.reconfigurations, faults.losses];
+  cluster.desired.removesByList = world.rng.fork("requests").chance(0.3);
   while (changes + losses > 0) {
     await pause(world, 100 + rng.next() * 2 * faults.membersEveryMs);
     if (state.stopped) return;
@@ -277,7 +278,17 @@ function change(world: World, cluster: Cluster, rng: Rng, wanted: readonly SimDa
   else if (kind === "turn" && voters.length > 2) {
     const datacenter = rng.pick(wanted);
     cluster.desired.wanted.set(datacenter.number, { voter: cluster.desired.wanted.get(datacenter.number)?.voter !== true });
-  } else if (wanted.length > 0) replace(cluster, rng.pick(wanted), 0, world);
+  } else if (free > 0 && rng.chance(0.4)) swap(world, cluster, rng.shuffle(voters).slice(0, Math.min(free, rng.between(1, 2))));
+  else if (wanted.length > 0) replace(cluster, rng.pick(wanted), 0, world);
+}
+
+/** Turns these voters into learners, and adds as many new voters in the same request. */
+function swap(world: World, cluster: Cluster, voters: readonly SimDatacenter[]): void {
+  world.coverage.count("members", "swap");
+  for (const { number } of voters) {
+    cluster.desired.wanted.set(number, { voter: false });
+    cluster.desired.wanted.set(cluster.addDatacenter().number, { voter: true });
+  }
 }
 
 /** Starts a new membership driver at a remaining member, usually after killing the old ones. */

@@ -1,5 +1,5 @@
 /** What one run of the coordinator workflow holds in memory, and how it changes. `state` alone is carried on to the next run. */
-import { type CancellationScope, condition, log } from "@temporalio/workflow";
+import { type CancellationScope, condition, log, patched } from "@temporalio/workflow";
 import type { ClusterView } from "../activities/view.ts";
 import type { VotersChanged } from "../activities/voters.ts";
 import { OPTIONS, retryUntilDone } from "./calls.ts";
@@ -12,7 +12,7 @@ import {
   TIMING,
   type Timing,
 } from "./messages.ts";
-import { adopt, leavingId, type NextStep, nextStep, type Plannable, phaseOf, wantedButRemoved } from "./plan.ts";
+import { adopt, leavingId, type NextStep, neededVoters, nextStep, type Plannable, phaseOf, wantedButRemoved } from "./plan.ts";
 import { type CoordinatorState, HISTORY_ENTRIES_MAX, initialState, upgrade } from "./state.ts";
 
 /** The work for one datacenter that joins, changes or leaves. */
@@ -48,6 +48,8 @@ export type Coordination = {
   /** The coordinator is being handed over to another datacenter. */
   handingOver: boolean;
   changingVoters: boolean;
+  /** See `patchPlan`. */
+  demotesEarly: boolean;
   /** Whether an activity that returns the members is in progress. See `inTurn`. */
   membersBusy: boolean;
   readonly fibers: Map<string, Fiber>;
@@ -68,6 +70,7 @@ export function createCoordination(input: CoordinatorInput): Coordination {
     stopped: false,
     handingOver: false,
     changingVoters: false,
+    demotesEarly: true,
     membersBusy: false,
     fibers: new Map(),
     voterRequests: new Map(),
@@ -80,7 +83,16 @@ export function createCoordination(input: CoordinatorInput): Coordination {
 /** The part of the state that planning reads. Only to be called once the cluster was read. */
 export function plannable(c: Coordination): Plannable {
   if (c.state.view === null) throw new Error("the cluster was not read yet");
-  return { desired: c.state.desired, learned: c.state.learned, view: c.state.view };
+  return { desired: c.state.desired, learned: c.state.learned, view: c.state.view, demotesEarly: c.demotesEarly };
+}
+
+/**
+ * Turns on RECONFIGURE step 1a, unless a history without it is being replayed. Call it before acting on the plan. The patch is recorded
+ * only once the rule matters, so that an older build can still replay all other runs after a rollback.
+ */
+export function patchPlan(c: Coordination): void {
+  const matters = c.demotesEarly && neededVoters({ ...plannable(c), demotesEarly: false }, 0).length > 0;
+  if (matters && patched("promote-before-demoting")) c.demotesEarly = false;
 }
 
 /** A replica's datacenter, for the summaries in Temporal's UI. */

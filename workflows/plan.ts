@@ -10,7 +10,8 @@ import type { CoordinatorState, Desired, Waiting, Wanted } from "./state.ts";
 /** One step for one datacenter. `wait`: nothing can be done for it until something else changes. */
 export type NextStep =
   | { readonly kind: "check" }
-  | { readonly kind: "update" }
+  /** `voter` is the role to record, which may still be the present one (RECONFIGURE step 1a). */
+  | { readonly kind: "update"; readonly voter: boolean }
   | { readonly kind: "learn"; readonly id: number }
   | { readonly kind: "promote"; readonly id: number }
   | { readonly kind: "demote"; readonly id: number }
@@ -18,9 +19,14 @@ export type NextStep =
   /** `to` is null while no other replica could have the coordinator. */
   | { readonly kind: "handOver"; readonly id: number; readonly to: number | null }
   | { readonly kind: "drop"; readonly id: number }
-  | { readonly kind: "wait"; readonly reason: string };
+  /** The wait also ends if replica `whileReachable` fails. */
+  | { readonly kind: "wait"; readonly reason: string; readonly whileReachable?: number };
 
-export type Plannable = Pick<CoordinatorState, "desired" | "learned"> & { readonly view: ClusterView };
+export type Plannable = Pick<CoordinatorState, "desired" | "learned"> & {
+  readonly view: ClusterView;
+  /** Plans without RECONFIGURE step 1a, to replay the histories of builds that lack it. */
+  readonly demotesEarly?: boolean;
+};
 
 /** Takes the place of the `desiredId` for a member that is not wanted any more. */
 export function leavingId(id: number): string {
@@ -47,7 +53,10 @@ function stepOfWanted(state: Plannable, entry: Wanted): NextStep | null {
   const id = entry.id;
   const member = state.view.members.members.find((m) => m.id === id);
   if (member === undefined) return null;
-  if (differs(member, entry)) return { kind: "update" };
+  const isNeeded = neededVoters(state).includes(id);
+  const voter = isNeeded && !areVotersRecorded(state) ? member.voter : entry.voter;
+  if (differs(member, { ...entry, voter })) return { kind: "update", voter };
+  if (isNeeded) return { kind: "wait", reason: whyNeeded(state) };
   const votes = state.view.voters.includes(id);
   if (votes) return entry.voter ? null : (handingOver(state, id) ?? demotion(state, id));
   if (member.incarnation === null) return { kind: "check" };
@@ -58,12 +67,55 @@ function stepOfWanted(state: Plannable, entry: Wanted): NextStep | null {
 
 function stepOfUnwanted(state: Plannable, member: Member): NextStep {
   const id = member.id;
+  if (neededVoters(state).includes(id) && (member.leaving || !areVotersRecorded(state)))
+    return { kind: "wait", reason: whyNeeded(state), whileReachable: id };
   const missing = awaited(state, id);
   // Only a member whose replacements have arrived is marked as leaving. A next coordinator that lacks the list of replacements removes
   // every marked member.
   if (!member.leaving && missing.length === 0) return { kind: "markLeaving", id };
   if (missing.length > 0) return { kind: "wait", reason: `waits until ${missing.join(", ")} has taken its place` };
   return handingOver(state, id) ?? (state.view.voters.includes(id) ? demotion(state, id) : { kind: "drop", id });
+}
+
+/**
+ * The outgoing voters that must keep their vote, because the next epoch would have fewer voters than desired (RECONFIGURE step 1a). Those
+ * that wait for a named replacement are not listed.
+ *
+ * @param promotions how many learners become voters in that epoch
+ */
+export function neededVoters(state: Plannable, promotions: number = blockedPromotions(state)): readonly number[] {
+  if (state.demotesEarly === true) return [];
+  const { desired, view } = state;
+  const wanted = desired.wanted.filter((w) => w.voter);
+  const voters = view.members.members.map((m) => m.id).filter((id) => view.voters.includes(id));
+  const outgoing = voters.filter((id) => !wanted.some((w) => w.id === id) && awaited(state, id).length === 0);
+  const shortfall = wanted.length - (voters.length - outgoing.length + promotions);
+  const rank = (id: number) => (id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2);
+  const candidates = outgoing.filter((id) => isWanted(desired, id) || isReachable(view, id));
+  return candidates.sort((a, b) => rank(a) - rank(b)).slice(0, Math.max(0, shortfall));
+}
+
+/** How many learners wait only for a voter to step down, because the cluster has the maximum number of voters. */
+function blockedPromotions(state: Plannable): number {
+  return state.view.voters.length < fixedLimits.votersMax ? 0 : incomingVoters(state).filter((w) => arrived(state, w, true)).length;
+}
+
+function incomingVoters({ desired, view }: Plannable): readonly Wanted[] {
+  return desired.wanted.filter((w) => w.voter && (w.id === null || !view.voters.includes(w.id)));
+}
+
+/** Whether the next coordinator would find every incoming voter in the members key. */
+function areVotersRecorded(state: Plannable): boolean {
+  return incomingVoters(state).every((w) => state.view.members.members.some((m) => m.id === w.id && m.voter && !m.leaving));
+}
+
+function whyNeeded(state: Plannable): string {
+  const names = incomingVoters(state).map((w) => w.name);
+  return `keeps its vote until ${names.join(", ")} can vote`;
+}
+
+export function isReachable({ self, peers }: ClusterView, id: number): boolean {
+  return id === self || peers.some((peer) => peer.id === id && peer.reachable);
 }
 
 /**
@@ -140,6 +192,14 @@ export function nextVoters(voters: readonly number[], joining: readonly number[]
   const next = [...staying, ...fresh].sort((a, b) => a - b);
   if (next.length === 0 || JSON.stringify(next) === JSON.stringify([...voters].sort((a, b) => a - b))) return null;
   return next;
+}
+
+/** Like `nextVoters`, but postpones the demotions that would leave too few voters: they may have been planned for an earlier state. */
+export function plannedVoters(state: Plannable, joining: readonly number[], leaving: readonly number[]): readonly number[] | null {
+  const { voters } = state.view;
+  const needed = neededVoters(state, joining.filter((id) => !voters.includes(id)).length);
+  const surplus = leaving.filter((id) => !needed.includes(id));
+  return nextVoters(voters, joining, surplus);
 }
 
 const NOTHING: Waiting = { wanted: [], after: [] };

@@ -1,5 +1,5 @@
 /** The steps with which one datacenter joins, changes or leaves. Each is retried until it succeeds. */
-import { CancellationScope, condition } from "@temporalio/workflow";
+import { CancellationScope, condition, sleep } from "@temporalio/workflow";
 import type { Activities } from "../activities/index.ts";
 import type { ClusterView } from "../activities/view.ts";
 import { stepRefusals } from "../protocol/errors.ts";
@@ -12,6 +12,7 @@ import {
   type Fiber,
   inTurn,
   nameOf,
+  patchPlan,
   plannable,
   refresh,
   setError,
@@ -19,12 +20,13 @@ import {
   takeView,
   type VoterRequest,
 } from "./coordination.ts";
-import { type NextStep, nextStep, stayingMembers, waitingOf, withId } from "./plan.ts";
+import { isReachable, type NextStep, neededVoters, nextStep, stayingMembers, waitingOf, withId } from "./plan.ts";
 import type { Wanted } from "./state.ts";
 
 /** Plans the next step from the present state, carries it out, and plans again, until nothing is left to do. */
 export async function runFiber(c: Coordination, fiber: Fiber): Promise<void> {
   for (;;) {
+    patchPlan(c);
     const step = nextStep(plannable(c), fiber.desiredId);
     fiber.step = step;
     if (step === null) return;
@@ -61,7 +63,7 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
     case "check":
       return check(c, fiber, wantedOf(c, fiber));
     case "update":
-      return update(c, fiber, wantedOf(c, fiber));
+      return update(c, fiber, { ...wantedOf(c, fiber), voter: step.voter });
     case "learn":
       return learn(c, fiber, step.id, wantedOf(c, fiber));
     case "promote":
@@ -74,12 +76,14 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
       );
     case "handOver":
       if (step.to === null) return wait(c, fiber, step, "waits for another voter that can take over the coordinator");
-      if (!isReachable(c, step.to)) return waitForSuccessor(c, fiber, step, step.to);
+      if (!isReachable(plannable(c).view, step.to)) return waitForSuccessor(c, fiber, step, step.to);
       return handOver(c, fiber, step.to);
     case "drop":
       return drop(c, fiber, step.id);
     case "wait":
-      return wait(c, fiber, step, step.reason);
+      if (step.whileReachable === undefined) return wait(c, fiber, step, step.reason);
+      setStage(c, fiber, step.reason);
+      return waitWhileReachable(c, fiber, step, step.whileReachable);
   }
 }
 
@@ -93,8 +97,22 @@ function isOver(c: Coordination, fiber: Fiber, step: NextStep): boolean {
   return JSON.stringify(nextStep(plannable(c), fiber.desiredId)) !== JSON.stringify(step);
 }
 
-function isReachable(c: Coordination, id: number): boolean {
-  return plannable(c).view.peers.some((peer) => peer.id === id && peer.reachable);
+/** Waits until the next step is another one, and polls the cluster meanwhile, since no event reports the failure of replica `id`. */
+async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep, id: number): Promise<void> {
+  const poll = async () => {
+    await refresh(c, (message) => setError(c, fiber, message));
+    // This clears the last error.
+    setStage(c, fiber, fiber.stage);
+  };
+  await poll();
+  if (isOver(c, fiber, step)) return;
+  const summary = `wait for the new voters before ${nameOf(c, id)} steps down`;
+  for (let pollMs = c.timing.pollFirstMs; !isOver(c, fiber, step); pollMs = Math.min(c.timing.pollMaxMs, pollMs * 2))
+    if (!(await condition(() => isOver(c, fiber, step), pollMs, { summary }))) await poll();
+  if (isReachable(plannable(c).view, id)) return;
+  // Just after a restart or a partition, the failure detector suspects healthy peers too.
+  await sleep(c.timing.pollFirstMs, { summary: `confirm that ${nameOf(c, id)} is unreachable` });
+  await poll();
 }
 
 /**
@@ -210,7 +228,9 @@ async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequ
   c.voterRequests.set(fiber.desiredId, request);
   try {
     const votes = () => plannable(c).view.voters.includes(id);
-    await condition(() => request.refusal !== null || votes() === (kind === "join"));
+    // An epoch change that has begun is not withdrawn, since that would prolong the freeze.
+    const isPostponed = () => !c.changingVoters && neededVoters(plannable(c)).includes(id);
+    await condition(() => request.refusal !== null || votes() === (kind === "join") || isPostponed());
   } finally {
     if (c.voterRequests.get(fiber.desiredId) === request) c.voterRequests.delete(fiber.desiredId);
     c.wake += 1;

@@ -4,8 +4,8 @@
 import { CancellationScope, condition, isCancellation } from "@temporalio/workflow";
 import { stepRefusals } from "../protocol/errors.ts";
 import { OPTIONS, retryUntilDone, StepRefused } from "./calls.ts";
-import { type Coordination, nameOf, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
-import { type NextStep, nextVoters } from "./plan.ts";
+import { type Coordination, nameOf, patchPlan, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
+import { type NextStep, plannedVoters } from "./plan.ts";
 
 /** A fiber at one of these steps will soon request a change of the voters. */
 const STEPS_BEFORE_REQUEST: readonly NextStep["kind"][] = ["check", "learn", "markLeaving"];
@@ -20,7 +20,8 @@ export async function changeVotersOnRequest(c: Coordination): Promise<void> {
     });
     const requests = [...c.voterRequests].filter(([, request]) => request.refusal === null);
     const ids = (kind: VoterRequest["kind"]) => requests.filter(([, request]) => request.kind === kind).map(([, request]) => request.id);
-    const target = c.closing ? null : nextVoters(plannable(c).view.voters, ids("join"), ids("leave"));
+    patchPlan(c);
+    const target = c.closing ? null : plannedVoters(plannable(c), ids("join"), ids("leave"));
     if (target === null) {
       const seen = c.wake;
       await condition(() => c.closing || c.wake !== seen);

@@ -216,4 +216,5 @@ export const knownPitfalls: readonly Mutant[] = [
     "const members = view.members.members.filter((m) => !m.leaving && view.voters.includes(m.id));",
     "workflows/plan",
   ),
+  mutant("a voter steps down before its successor votes", "workflows/plan.ts", "Math.max(0, shortfall)", "0", "sim/voters"),
 ];
