@@ -269,6 +269,7 @@ function change(world: World, cluster: Cluster, rng: Rng, wanted: readonly SimDa
   const kind = rng.weighted({ add: 30, remove: 25, replace: 25, learner: 10, turn: 10 });
   world.trace.line([], () => `members: ${kind}`);
   world.coverage.count("members", kind);
+  const isSwap = kind === "replace" && rng.fork(`swap ${cluster.datacenters.length}`).chance(0.4);
   const free = fixedLimits.votersMax - cluster.desired.wanted.size;
   if (kind === "add" && free > 0)
     for (let count = Math.min(free, rng.between(1, 2)); count > 0; count--)
@@ -278,7 +279,7 @@ function change(world: World, cluster: Cluster, rng: Rng, wanted: readonly SimDa
   else if (kind === "turn" && voters.length > 2) {
     const datacenter = rng.pick(wanted);
     cluster.desired.wanted.set(datacenter.number, { voter: cluster.desired.wanted.get(datacenter.number)?.voter !== true });
-  } else if (free > 0 && rng.chance(0.4)) swap(world, cluster, rng.shuffle(voters).slice(0, Math.min(free, rng.between(1, 2))));
+  } else if (free > 0 && isSwap) swap(world, cluster, rng.shuffle(voters).slice(0, Math.min(free, rng.between(1, 2))));
   else if (wanted.length > 0) replace(cluster, rng.pick(wanted), 0, world);
 }
 

@@ -119,7 +119,7 @@ describe("members", () => {
 
   test("a removed datacenter cannot be added again with its old Redis", async () => {
     const { peer = "", api = "" } = cluster.view.datacenters[2] ?? {};
-    const body = JSON.stringify({ name: "dc-3b", peerUrl: peer, apiUrl: api });
+    const body = JSON.stringify({ name: "dc-3b", peerUrl: peer, apiUrl: api, voter: false });
     bodyOf(await cluster.api(1).request("POST", "/v1/cluster/replicas", { body, headers: json }), 202);
     await eventually("the reason is reported", hangTimeoutMs, async () => {
       const { reconfiguration } = bodyOf<{ reconfiguration: { detail: string } | null }>(

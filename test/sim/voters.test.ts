@@ -1,6 +1,7 @@
-/** RECONFIGURE step 1a, with the real planner on simulated replicas. */
+/** Changes of the voters, with the real planner on simulated replicas. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { pauseAllowedMs } from "../faults/torture/serving.ts";
 import { play, type Stage } from "./stage.ts";
 
 /** Drives the desired change to its end. @returns the voters of each new epoch */
@@ -9,7 +10,7 @@ async function reconfigure({ cluster, datacenter, ledger, pass }: Stage): Promis
   const driver = cluster.drive(datacenter(1));
   for (let waitedMs = 0; waitedMs < 60_000 && !driver.settled; waitedMs += 100) await pass(100);
   driver.stopped = true;
-  assert.ok(driver.settled);
+  assert.ok(driver.settled, "the change has not finished");
   return ledger.chain.slice(epochs).map(({ voters }) => voters);
 }
 
@@ -49,4 +50,38 @@ test("1a: a deliberate shrink to one voter takes one epoch", () =>
     stage.cluster.desired.wanted.set(2, { voter: false });
     stage.cluster.desired.wanted.delete(3);
     assert.deepEqual(await reconfigure(stage), [[1]]);
+  }));
+
+test("writes pause for at most eight round trips and 500 ms, while three voters grow to seven and shrink again", (t) =>
+  play("grow and shrink", async (stage) => {
+    const { cluster, world } = stage;
+    for (let i = 0; i < 4; i++) addVoter(stage);
+    const roundTripMs = Math.max(...cluster.datacenters.flatMap((a) => cluster.datacenters.map((b) => cluster.network.roundTripMs(a, b))));
+    let [isOver, longestMs] = [false, 0];
+    // Each datacenter writes up to ten times a second, so the longest write measures the pause.
+    const writers = [1, 2, 3].map(async (number) => {
+      while (!isOver) {
+        const startMs = world.schedule.nowMs();
+        const commands = [{ kind: "add", key: `c${number}`, delta: 1n }];
+        await stage.replica(number).propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
+        longestMs = Math.max(longestMs, world.schedule.nowMs() - startMs);
+        await stage.pass(100);
+      }
+    });
+    const change = async (voters: number) => {
+      longestMs = 0;
+      assert.equal((await reconfigure(stage)).at(-1)?.length, voters);
+      await stage.pass(pauseAllowedMs(roundTripMs));
+      const pause = `${voters} voters: a write took ${Math.round(longestMs)} ms, with a round trip of ${roundTripMs} ms`;
+      t.diagnostic(pause);
+      assert.ok(longestMs <= pauseAllowedMs(roundTripMs), pause);
+      longestMs = 0;
+      await stage.pass(4 * roundTripMs);
+      assert.ok(longestMs > 0 && longestMs <= 2 * roundTripMs, `${voters} voters: a write still took ${longestMs} ms after the change`);
+    };
+    await change(7);
+    for (const number of [4, 5, 6, 7]) cluster.desired.wanted.delete(number);
+    await change(3);
+    isOver = true;
+    await Promise.all(writers);
   }));

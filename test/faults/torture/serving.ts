@@ -69,6 +69,7 @@ export async function checkPause(
   const during = run.recorder.operations.filter(({ endNs }) => (endNs ?? 0n) >= startNs);
   const pauseMs = Math.round(longestPauseMs(during, startNs));
   // A round trip includes the wait for a CPU, so it grows with the number of members that share the machine.
+  // test/sim/voters.test.ts checks the same bound in virtual time, where the round trip is fixed.
   const longerRoundTrip = Math.max(roundTrip, await roundTripMs(run));
   const allowedMs = pauseAllowedMs(longerRoundTrip);
   run.most(`${name}: longest write, ms`, Math.round(longestWriteMs(during)));

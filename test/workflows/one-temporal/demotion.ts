@@ -33,6 +33,9 @@ async function requestAddAndRemove(run: Run): Promise<number> {
 describe("1a: promote before demoting", () => {
   test("each new voter lets one old voter become a learner", () =>
     withCoordinator([1, 2, 3], "swap", {}, async (run) => {
+      // A former voter's health check must find its own store.
+      for (const { id, peerUrl, incarnation } of run.cluster.members.members)
+        run.cluster.stores.set(peerUrl, { clusterId: run.cluster.clusterId, replica: id, incarnation });
       const generation = await requestSwap(run);
       run.cluster.down.delete(newMember(4).peerUrl);
       await until("one has stepped down", () => run.cluster.chain.length >= 3);

@@ -27,7 +27,7 @@ describe("the next coordinator", { concurrency: 4 }, () => {
   test("removing the coordinator's datacenter hands the coordinator over, and this one stops", () =>
     withCoordinator([1, 2, 3], "hand-over", {}, async ({ cluster, update, handle }) => {
       cluster.down.add(newMember(9).peerUrl);
-      await update("addReplica", newMember(9));
+      await update("addReplica", { ...newMember(9), voter: false });
       await update("removeReplica", { id: 1 });
       await handle.result();
       assert.equal(cluster.members.coordinator, 2);
