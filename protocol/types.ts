@@ -101,7 +101,7 @@ export type Idempotency = {
 
 /** One client's proposal inside an instance. */
 export type Entry = { readonly commands: readonly Command[]; readonly idempotency: Idempotency | null };
-/** What one instance carries: a batch of entries, ordered at one point. `seq` orders instances that depend on each other, and nothing else. */
+/** What one instance carries: a batch of entries, ordered at one point. `seq` orders instances that depend on each other, and dates their changes. */
 export type Payload = { readonly seq: number; readonly entries: readonly Entry[] };
 /** What an instance can be decided as. */
 export type Value = Payload | "nop";
@@ -381,6 +381,6 @@ export type Change = {
   readonly writes: readonly Write[];
   /** The state that each write of a value replaced, in the same order. Absent: no one watched for them. Only this replica has them. */
   readonly previous?: readonly PreviousState[];
-  /** Since format 7: when this replica executed it, by its wall clock, and the state that each tombstone replaced. Only this replica has them. */
+  /** Since format 7: when it was proposed, and the state that each tombstone replaced. Only this replica has them. */
   readonly details?: { readonly atMs: number; readonly deleted: readonly DeletedState[] };
 };

@@ -1,4 +1,5 @@
 /** The time and the deleted values of a change, for undelete (spec/KEYS.md, "Deleted values"). They must never make an execution fail. */
+import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { Change, DeletedState, Key, KeyState, View, Write } from "../../protocol/types.ts";
 import { changeWeight } from "../../protocol/wire/weight.ts";
@@ -15,9 +16,8 @@ const NONE: readonly DeletedState[] = [];
  * @param before the state before the component
  */
 export function withDeleted(before: View, changes: readonly Change[], wallMs: number, limits: Limits): Change[] {
-  const atMs = Math.max(0, Math.floor(wallMs));
   if (!changes.some(({ writes }) => writes.some(isDelete)))
-    return changes.map((change) => ({ ...change, details: { atMs, deleted: NONE } }));
+    return changes.map((change) => ({ ...change, details: { atMs: proposedMs(before, change, wallMs), deleted: NONE } }));
   const latest = new Map<string, KeyState | null>();
   let bytesLeft = changes.reduce((left, change) => left - changeWeight(change), limits.encodedBytesMax);
   return changes.map((change) => {
@@ -32,8 +32,14 @@ export function withDeleted(before: View, changes: readonly Change[], wallMs: nu
       }
       latest.set(write.id, write.record);
     }
-    return { ...change, details: { atMs, deleted } };
+    return { ...change, details: { atMs: proposedMs(before, change, wallMs), deleted } };
   });
+}
+
+/** `seq` is the owner's median clock (PROPOSAL 53b). It is in the future for a purge, and if that clock was fast. A Nop has none. */
+function proposedMs(view: View, { instance }: Change, wallMs: number): number {
+  const value = getInstance(view, instance)?.value ?? "nop";
+  return Math.max(0, Math.floor(value === "nop" ? wallMs : Math.min(value.seq, wallMs)));
 }
 
 /** The deletions of a change in the order of its writes. A change of an older cluster format has none. */

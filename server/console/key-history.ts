@@ -15,7 +15,7 @@ export type PastVersion = ValuePreview & {
   readonly instance: string;
   /** The datacenter that proposed the write; null if it is no longer a member. */
   readonly origin: string | null;
-  /** By the origin's clock. Only instances with an idempotency key have a timestamp. */
+  /** When it was proposed. Before format 7, only instances with an idempotency key have a timestamp. */
   readonly atMs: number | null;
   /** Whether `atMs` is only the start of the hour, as for the idempotency keys that the client generates (spec/KEYS.md rule 9). */
   readonly isHourOnly: boolean;
@@ -76,7 +76,8 @@ export function writesOf(change: Change, key: Key): { state: PreviousState; prev
   });
 }
 
-function timestampOf({ writes }: Change): Pick<PastVersion, "atMs" | "isHourOnly"> {
+function timestampOf({ writes, details }: Change): Pick<PastVersion, "atMs" | "isHourOnly"> {
+  if (details !== undefined) return { atMs: details.atMs, isHourOnly: false };
   for (const { kind, id, record } of writes)
     if (kind === "row" && record !== null) return { atMs: record.stampMs, isHourOnly: hourOfKey(id) !== null };
   return { atMs: null, isHourOnly: false };
