@@ -49,7 +49,7 @@ export async function* takeBackup(store: BackupSource, isPurging: boolean, limit
     isLast = ids.length < limit;
     // The store retains a limited number of changes, so read them after each page. The backup is consistent as of its last change.
     for (const newest = await store.lastChange(); position !== newest; ) {
-      const changes = await changesAfter(store, { position, newest, copiedIn, limit: changesPageSize });
+      const changes = await changesAfter(store, { position, newest, copiedIn, limit: changesPageSize }, limits);
       const writes = changes.flatMap(({ change }) => change.writes);
       yield await entriesOf(
         store,
@@ -88,8 +88,8 @@ function resyncing(): EpoxyError {
 type Following = { readonly position: string; readonly newest: string; readonly copiedIn: number; readonly limit: number };
 
 /** The changes after `position`, at most one page, and none after `newest`. */
-async function changesAfter(store: Pick<Store, "changes" | "read">, { position, newest, copiedIn, limit }: Following) {
-  const page = await store.changes(position, limit);
+async function changesAfter(store: Pick<Store, "changes" | "read">, { position, newest, copiedIn, limit }: Following, limits: Limits) {
+  const page = await store.changes(position, limit, limits.pageBytesMax);
   if (page === null && (await snapshotEpoch(store)) !== copiedIn) throw resyncing();
   if (page === null)
     throw new EpoxyError(

@@ -68,7 +68,7 @@ async function changesBetween(ctx: Context, after: string, last: string) {
   let bytes = 0;
   while (position !== last && changes.length < ctx.limits.snapshotChangesEntries) {
     const count = Math.min(countTogether(changes.length, bytes, ctx.limits), ctx.limits.snapshotChangesEntries - changes.length);
-    const page = await (ctx.store.scans ?? ctx.store).changes(position, count);
+    const page = await (ctx.store.scans ?? ctx.store).changes(position, count, Math.max(1, ctx.limits.pageBytesMax - bytes));
     if (page === null && changes.length === 0) return null;
     if (page === null || page.changes.length === 0) break;
     for (const one of page.changes) {

@@ -34,6 +34,7 @@ export const SETS = {
   namesInLeaves: "s:namesInLeaves",
   changes: "s:changes",
   changesKept: "s:changesKept",
+  lastChange: "s:lastChange",
   digest: "s:digest",
   counter: "s:counter",
   /** The record that a process has claimed: see `claims` in backend.ts. `earlyClaim` is used until there are leaves. */

@@ -140,11 +140,16 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     openMembers: (after, limit) =>
       operate("read", () => slice(disk.open, { from: after ?? "", exclusive: after !== null, before: null }, limit)),
     stateMembers: (range, limit) => operate("read", () => slice(disk.state, range, limit)),
-    entries: (after, limit) =>
+    firstPosition: () => operate("read", () => disk.trimmed + 1),
+    entries: ({ from, step, limit, bytesMax }) =>
       operate("read", () => {
-        const start = Math.max(0, after - disk.trimmed);
-        const kept = disk.changes.slice(start, start + limit);
-        const entries = kept.map((bytes, i) => ({ position: disk.trimmed + start + i + 1, bytes }));
+        const entries: Uint8Array[] = [];
+        for (let at = from - disk.trimmed - 1, bytes = 0; entries.length < limit && bytes < bytesMax; at += step) {
+          const entry = disk.changes[at];
+          if (entry === undefined) break;
+          entries.push(entry);
+          bytes += entry.length;
+        }
         return { entries, last: disk.trimmed + disk.changes.length };
       }),
     digest: () => operate("read", () => disk.digest),

@@ -1,10 +1,9 @@
 /** The reads that bypass the cache: records, the state index and the change stream, as the backend has them now. */
-import { EpoxyError } from "../../protocol/errors.ts";
-import type { Change, RecordKind, Records } from "../../protocol/types.ts";
+import type { RecordKind, Records } from "../../protocol/types.ts";
 import type { ScanStore } from "../ports.ts";
-import { REPLACED } from "./attempt.ts";
-import type { BackendReads } from "./backend.ts";
+import type { Backend, BackendReads } from "./backend.ts";
 import type { Cache } from "./cache.ts";
+import { createChangeStream } from "./change-stream.ts";
 import { recordName } from "./keys.ts";
 import type { Decoded, RecordCodec } from "./record-codec.ts";
 import { createStateIndex, type StateIndex } from "./state-index.ts";
@@ -17,7 +16,7 @@ const SHARED_BYTES_MIN = 1024;
 
 export function createReads(
   backend: BackendReads,
-  { codec, cache }: { readonly codec: RecordCodec; readonly cache: Cache },
+  { codec, cache, session }: { readonly codec: RecordCodec; readonly cache: Cache } & Pick<Backend, "session">,
 ): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();
   /** Reads that came together have the same bytes object: see read-together.ts. */
@@ -27,7 +26,6 @@ export function createReads(
     decoded.set(bytes, known);
     return known;
   }
-  const changeOf = (bytes: Uint8Array): Change | null => (bytes.length === REPLACED.length ? null : codec.decodeChange(bytes));
 
   return {
     async read<K extends RecordKind>(kind: K, ids: readonly string[]) {
@@ -45,38 +43,6 @@ export function createReads(
       );
     },
     ...createStateIndex(backend),
-    async changes(after, limit) {
-      const position = after === "" ? 0 : parsePosition(after);
-      const { entries, last } = await backend.entries(position, limit);
-      const [first] = entries;
-      const complete = first === undefined ? last === position : first.position === position + 1;
-      if (!complete) return null;
-      const changes: { position: string; change: Change }[] = [];
-      for (const { position: at, bytes } of entries) {
-        const change = changeOf(bytes);
-        if (change === null) return changes.length === 0 ? null : { changes };
-        changes.push({ position: writePosition(at), change });
-      }
-      return { changes };
-    },
-    async lastChange() {
-      return writePosition((await backend.entries(0, 0)).last);
-    },
-    async oldestChange() {
-      // The stream of a replica that has joined begins with the mark of its snapshot.
-      const { entries } = await backend.entries(0, 2);
-      return entries.reduce<Change | null>((found, { bytes }) => found ?? changeOf(bytes), null);
-    },
+    ...createChangeStream(backend, codec, session),
   };
-}
-
-/** The position of a stream entry as Redis writes it. Here the first part is always 0, and the second counts up. */
-export function writePosition(position: number): string {
-  return `0-${position}`;
-}
-
-function parsePosition(text: string): number {
-  const match = /^0-(\d{1,15})$/.exec(text);
-  if (match === null) throw new EpoxyError("badRequest", `not a position in the changes: ${JSON.stringify(text.slice(0, 40))}`);
-  return Number(match[1]);
 }

@@ -54,6 +54,6 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
     deletions: [...newest.values()].filter(({ version }, i) => states[i]?.version === version),
     cursor: searched.cursor === null ? null : stream + searched.cursor,
     searchedToMs: searched.atMs,
-    oldestMs: cursor === undefined ? (await store.oldestChange())?.details?.atMs : undefined,
+    oldestMs: cursor === undefined ? (await (store.scans ?? store).oldestChange())?.details?.atMs : undefined,
   };
 }

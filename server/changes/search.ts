@@ -1,5 +1,5 @@
 /** Searches this datacenter's change stream backwards. It has no index by key, so each request covers a bounded part of it. */
-import { changeBytes, FIRST_PAGE_SIZE, nextPageSize, READ_TOGETHER, sumOf } from "../../proposals/core/page-size.ts";
+import { changeBytes, FIRST_PAGE_SIZE, READ_TOGETHER, sumOf } from "../../proposals/core/page-size.ts";
 import type { Change } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { expected } from "../http/json.ts";
@@ -11,6 +11,8 @@ export type Search<Item> = {
   readonly changesMax?: number;
   /** What the search wants of a change, in the order of its writes. A cursor counts only these, so it says nothing about other keys. */
   itemsOf(change: Change): readonly Item[];
+  /** Whether `take` uses values for this item, which lacks them here. A large change is loaded only if it has such an item. Default: true. */
+  needsValues?(item: Item): boolean;
   /** Gets the items, the newest first. "full" ends the request after this item, and "done" ends the search. */
   take(item: Item, change: Change, position: number): "more" | "full" | "done";
 };
@@ -37,21 +39,15 @@ export async function searchChanges<Item>({ store: own, limits, clock }: SearchD
   const given = search.cursor === undefined ? null : parseCursor(search.cursor);
   const last = Number((await store.lastChange()).split("-").at(-1));
   const deadlineMs = clock.monotonicMs() + SEARCH_MS_MAX;
-  const first = Math.min(given?.position ?? last, last);
-  // A change that an earlier request did not finish may be very large.
-  let [end, count, bytes] = [first, Number.isFinite(given?.index) ? 1 : FIRST_PAGE_SIZE, 0];
+  const first = Math.min(given === null ? last : given.position - (given.index === 0 ? 1 : 0), last);
+  const needsValues = (keysOnly: Change) => search.itemsOf(keysOnly).some((item) => search.needsValues?.(item) ?? true);
+  let [end, limit, bytes] = [first, FIRST_PAGE_SIZE, 0];
   let atMs: number | undefined;
   const endAt = (cursor: string | null): Searched => ({ cursor, changes: first - end, atMs });
   while (end > 0) {
-    count = Math.min(count, end);
-    const changes = (await store.changes(`0-${end - count}`, count))?.changes.map(({ change }) => change) ?? [];
-    if (changes.length < count) {
-      // The range includes a trimmed or corrupt change. Smaller ranges reach the changes after it.
-      if (count === 1) break;
-      count = Math.ceil(count / 2);
-      continue;
-    }
-    for (const change of changes.toReversed()) {
+    const changes = await store.changesBackFrom(`0-${end}`, { limit, bytesMax: limits.pageBytesMax - bytes, needsValues });
+    if (changes.length === 0) break;
+    for (const change of changes) {
       atMs = change.details?.atMs ?? atMs;
       const items = search.itemsOf(change);
       const position = end--;
@@ -60,11 +56,10 @@ export async function searchChanges<Item>({ store: own, limits, clock }: SearchD
         if (next !== "more") return endAt(next === "done" ? null : `${position}.${index}`);
       }
     }
-    const sizes = changes.map(changeBytes);
-    bytes += sumOf(sizes);
+    bytes += sumOf(changes.map(changeBytes));
     const isSpent = first - end >= (search.changesMax ?? CHANGES_MAX) || bytes >= limits.pageBytesMax || clock.monotonicMs() >= deadlineMs;
     if (isSpent && end > 0) return endAt(String(end));
-    count = nextPageSize(sizes, limits.pageBytesMax, Math.min(2 * count, READ_TOGETHER.most));
+    limit = Math.min(2 * limit, READ_TOGETHER.most);
   }
   return endAt(null);
 }

@@ -56,7 +56,8 @@ export async function pastValue(
   query: { readonly position?: string; readonly version?: string },
 ): Promise<{ readonly value: JsonBytes | null }> {
   const [position, version] = [positiveOf(query.position, "query.position"), positiveOf(query.version, "query.version")];
-  const change = (await store.changes(`0-${position - 1}`, 1))?.changes[0]?.change;
+  const needsValues = (keysOnly: Change) => writesOf(keysOnly, key).length > 0;
+  const [change] = await (store.scans ?? store).changesBackFrom(`0-${position}`, { limit: 1, bytesMax: 1, needsValues });
   const states = change === undefined ? [] : writesOf(change, key).flatMap(({ state, previous }) => [state, previous]);
   const found = states.find((state) => state?.version === version);
   if (found === undefined) throw new EpoxyError("notFound", `this datacenter no longer keeps version ${version} of the key`);

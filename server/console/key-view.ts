@@ -82,6 +82,7 @@ async function lastVersions(deps: Deps, key: Key): Promise<{ versions: Version[]
   const { changes } = await searchChanges(deps, {
     changesMax: CHANGES_MAX,
     itemsOf: (change) => writesOf(change, key),
+    needsValues: ({ state }) => state.value !== null,
     take: ({ state }, { instance }) => (versions.push({ ...previewOf(state), instance }) < VERSIONS_MAX ? "more" : "done"),
   });
   return { versions, searched: changes };

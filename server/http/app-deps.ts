@@ -35,7 +35,7 @@ export type AppDeps = {
   readonly replica: Replica;
   readonly store: Pick<
     Store,
-    "database" | "scans" | "changes" | "lastChange" | "oldestChange" | "recordIds" | "read" | "readShort" | "readCached"
+    "database" | "scans" | "changes" | "changesBackFrom" | "lastChange" | "oldestChange" | "recordIds" | "read" | "readShort" | "readCached"
   >;
   readonly clock: Clock;
   readonly random: Random;

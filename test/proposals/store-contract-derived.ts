@@ -109,6 +109,32 @@ export function derivedTests(check: CheckFn): void {
     assert.deepEqual(await kept(), { first: 102, last: 102 });
   });
 
+  check("a page of changes ends with the one that reaches its bytes, in both directions", async ({ open }) => {
+    const store = await open();
+    for (const [i, size] of [1, null, 1, 600, 600, 5_000, 1].entries())
+      await store.transact((tx) => tx.append(size && { instance: id(1, i + 1), writes: [put("a", "x".repeat(size), i + 1)] }));
+    const versionOf = ({ writes }: Change) => writes[0].record.version;
+    const after = async (at: number) => (await store.changes(`0-${at}`, 9, 1_000)).changes.map(({ change }) => versionOf(change));
+    const back = async (at: number, limit = 9) =>
+      (await store.changesBackFrom(`0-${at}`, { limit, bytesMax: 1_000, needsValues: () => true })).map(versionOf);
+    assert.deepEqual(await Promise.all([2, 5, 6].map(after)), [[3, 4, 5], [6], [7]]);
+    assert.deepEqual(await Promise.all([8, 7, 5, 4, 2, 1, 0].map((at) => back(at))), [[], [7, 6], [5, 4], [4, 3], [], [1], []]);
+    assert.deepEqual(await back(7, 1), [7]);
+  });
+
+  check("a large change has its values whenever they are needed, and is gone once it is trimmed", async ({ open }) => {
+    const store = await open({ changesBytesMax: 500_000 });
+    const change = (slot: number, value = "x".repeat(300_000)): Change => ({ instance: id(1, slot), writes: [put("a", value, slot)] });
+    const back = (isNeeded: boolean) => store.changesBackFrom("0-2", { limit: 9, bytesMax: 1, needsValues: () => isNeeded });
+    for (const entry of [null, change(2)]) await store.transact((tx) => tx.append(entry));
+    assert.equal((await store.oldestChange()).instance, id(1, 2));
+    assert.deepEqual(await back(false), [change(2, "")]);
+    assert.deepEqual(await back(true), [change(2)]);
+    await store.transact((tx) => tx.append(change(3)));
+    assert.deepEqual(await back(false), []);
+    assert.equal((await store.oldestChange()).instance, id(1, 3));
+  });
+
   check("the digest depends on the state alone, not on its history", async ({ open }) => {
     const store = await open();
     const digests: bigint[] = [await store.digest()];

@@ -56,11 +56,12 @@ test("one request reads a bounded number of changes and of bytes", async (t) => 
     const other = { instance: anInstance, writes: [write("other", 1, text)] };
     for (let i = 0; i < count; i++) store.push(other);
     let read = 0;
-    const changes: typeof store.changes = (after, limit) => {
-      read += limit;
-      return store.changes(after, limit);
+    const changesBackFrom: typeof store.changesBackFrom = async (position, page) => {
+      const changes = await store.changesBackFrom(position, page);
+      read += changes.length;
+      return changes;
     };
-    const { get, versions } = historyOver(t, { ...store, changes });
+    const { get, versions } = historyOver(t, { ...store, changesBackFrom });
     assert.deepEqual((await get("history?key=k")).json().versions, []);
     assert.ok(read <= readMax, String(read));
     assert.deepEqual(await versions(), [7]);

@@ -127,11 +127,12 @@ test("a key's view reads few large changes, and truncates the value at a charact
     store.push({ instance: anInstance, writes: [{ kind: "value", id: (version % 20 === 0 ? "k" : "other") as Key, record }] });
   }
   let read = 0;
-  const changes: typeof store.changes = async (after, limit) => {
-    read += limit;
-    return store.changes(after, limit);
+  const changesBackFrom: typeof store.changesBackFrom = async (position, page) => {
+    const changes = await store.changesBackFrom(position, page);
+    read += changes.length;
+    return changes;
   };
-  const { app } = fakeApp({ store: { ...store, changes } });
+  const { app } = fakeApp({ store: { ...store, changesBackFrom } });
   t.after(() => app.close());
   const view = (await app.inject({ url: "/console/key?key=k" })).json();
   assert.deepEqual(view.versions, [{ version: 100, value: "日本語".repeat(57).slice(0, 170), valueBytes: 900_000, instance: "1.7" }]);

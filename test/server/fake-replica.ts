@@ -2,6 +2,7 @@
 
 import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
+import { changeBytes } from "../../proposals/core/page-size.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { instanceId } from "../../protocol/ids.ts";
@@ -185,6 +186,18 @@ export function fakeChanges(): AppDeps["store"] & { push(change: Change): void; 
     recordIds: async () => [],
     read: async () => [],
     readCached: async () => [],
+    async changesBackFrom(position, { limit, bytesMax }) {
+      const found: Change[] = [];
+      for (
+        let at = Number(position.slice(2)), bytes = 0;
+        at >= kept && at <= all.length && found.length < limit && bytes < bytesMax;
+        at--
+      ) {
+        found.push(all[at - 1]);
+        bytes += changeBytes(all[at - 1]);
+      }
+      return found;
+    },
     async changes(after, limit) {
       const from = Number(after.split("-")[1] ?? 0);
       if (from < kept - 1) return null;

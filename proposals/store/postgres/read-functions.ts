@@ -49,3 +49,21 @@ export function readFunctions(dialect: Dialect): string[] {
     define("summary_1()", "", "counter, newest, digest, records, tombstones, tombstone_key_bytes"),
   ];
 }
+
+/**
+ * The changes between the places $1 and $2 that are consecutive in direction $3 from place $4, until they have $5 bytes. `length` does not
+ * detoast a body. This is a statement, because a new function would not reach an existing schema.
+ */
+export function changesWithin({ s }: Dialect): string {
+  return `SELECT found.* FROM (
+      SELECT coalesce(min(place) - 1, 0) AS above, count(*) AS most FROM (
+        SELECT place, row_number() OVER w - 1 AS distance, sum(length(body)) OVER w - length(body) AS bytes_before
+        FROM ${s}.changes WHERE place BETWEEN $1::int8 AND $2::int8 WINDOW w AS (ORDER BY place * $3::int8)
+      ) sizes WHERE abs(place - $4::int8) = distance AND bytes_before < $5::int8
+    ) page, ${s}.changes_1(page.above, page.most) found`;
+}
+
+export function firstPlace({ s }: Dialect): string {
+  return `SELECT ${LOG}::int4, convert_to(oldest::text, 'UTF8'), NULL::bytea FROM ${s}.head WHERE id = 1
+    UNION ALL SELECT * FROM ${s}.summary_1() ORDER BY 1`;
+}

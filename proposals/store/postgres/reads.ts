@@ -6,6 +6,7 @@ import { afterPrefix, stateName } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
 import { bytea, byteaArray, DATA, LOG, nameOf, rowOf, textOf } from "./layout.ts";
+import { changesWithin, firstPlace } from "./read-functions.ts";
 import type { Read } from "./session.ts";
 
 const ANY_SIZE = 2 ** 31;
@@ -41,13 +42,15 @@ export function backendReads(read: Read): BackendReads {
     },
     stateMembers: ({ from, exclusive, before }, limit) =>
       readNames(read, "names_1", [bytea(exclusive ? `${from}\0` : from), bytea(before ?? ABOVE_ALL_NAMES), limit]),
-    async entries(after, limit) {
-      const { rows, head } = await read("changes_1", [after, limit]);
-      return {
-        last: Number(head[1]),
-        entries: rows.map(([, place, bytes]) => ({ position: Number(textOf(place)), bytes: bytes as Buffer })),
-      };
+    async entries({ from, step, limit, bytesMax }) {
+      const lowest = step > 0 ? from : from - limit + 1;
+      const { rows, head } = await (limit === 0
+        ? read("changes_1", [0, 0])
+        : read(changesWithin, [lowest, lowest + limit - 1, step, from, bytesMax]));
+      const entries = rows.map(([, , bytes]) => bytes as Buffer);
+      return { last: Number(head[1]), entries: step > 0 ? entries : entries.reverse() };
     },
+    firstPosition: async () => Number(textOf((await read(firstPlace, [])).rows[0]?.[1])),
   };
 }
 

@@ -15,8 +15,8 @@ const SLOW_TIMEOUT_FACTOR = 12;
 
 /** `head` has the counter, then the further columns of `head` that the function returns. */
 export type ReadResult = { readonly rows: readonly Row[]; readonly head: readonly string[] };
-/** Calls one of the read functions. */
-export type Read = (name: string, values: readonly unknown[]) => Promise<ReadResult>;
+/** Calls one of the read functions, by its name or in a statement whose rows end with those of the function. */
+export type Read = (name: string | ((dialect: Dialect) => string), values: readonly unknown[]) => Promise<ReadResult>;
 /** The values of one call of a write function. They are encoded only when they are sent, since they may be large. */
 export type Call = () => readonly unknown[];
 
@@ -177,7 +177,7 @@ function createSession(parts: Parts): Session {
     let confirming: Promise<void> | null = null;
     return async (name, values) => {
       const seen = history.counter;
-      const rows = await query(textOfCall(name, values), values);
+      const rows = await query(typeof name === "string" ? textOfCall(name, values) : name(dialect), values);
       const [kind, server, fields] = rows.pop() ?? [];
       const [storeId, failover, isRolledBack, ...head] = kind === HEAD_ROW && textOf(server) === serverId ? textOf(fields).split(" ") : [];
       const counter = Number(head[0] ?? -1);

@@ -100,8 +100,8 @@ if claim then
   claimed, isOurs = string.sub(claim, line + 1), string.sub(claim, 1, line - 1) == outcomes
 end
 
--- Number and bytes of the changes that are kept; nil until this batch appends one.
-local keptCount, keptBytes
+-- Number and bytes of the changes that are kept, and the id of the newest; nil until this batch appends one.
+local keptCount, keptBytes, lastId
 -- What the batch adds to the digest, in four parts of 32 bits, the highest first.
 local sumA, sumB, sumC, sumD = 0, 0, 0, 0
 local failures, anyFailed, applied = '', false, false
@@ -167,9 +167,9 @@ for transaction = 1, transactions do
       end
       -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
       if lastDeleted then
-        call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', batch[i])
+        lastId = call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', batch[i])
       else
-        call('XADD', changesKey, '0-*', 'c', batch[i])
+        lastId = call('XADD', changesKey, '0-*', 'c', batch[i])
       end
     end
     sumA, sumB, sumC, sumD = sumA + a, sumB + b, sumC + c, sumD + d
@@ -189,10 +189,10 @@ else
 end
 -- '%d' is much faster than '%.0f', but has only 32 bits on some platforms.
 kept = keptCount and string.format(keptBytes < 2 ^ 31 and '%d %d' or '%.0f %.0f', keptCount, keptBytes)
-if kept and digest then
-  putMany({ keptKey, kept, digestKey, digest }, 1, 5)
-elseif kept or digest then
-  call('SET', kept and keptKey or digestKey, kept or digest)
+if kept then
+  putMany({ keptKey, kept, lastChangeKey, lastId, digestKey, digest }, 1, digest and 7 or 5)
+elseif digest then
+  call('SET', digestKey, digest)
 end
 
 local counter = applied and call('INCR', counterKey)

@@ -1,13 +1,13 @@
 /** The Lua scripts that Redis runs for the store. */
 import { readFileSync } from "node:fs";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { CLAIM_MS } from "../backend.ts";
+import { CLAIM_MS, LARGE_CHANGE_BYTES } from "../backend.ts";
 import { outcomesName, SETS } from "../keys.ts";
 import type { RedisStoreOptions } from "./options.ts";
 
 /** A script's source and its KEYS. */
 export type Script = { readonly source: string; readonly keys: readonly Buffer[] };
-export type Scripts = Readonly<Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames", Script>>;
+export type Scripts = Readonly<Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames" | "readChanges", Script>>;
 
 /** How long Redis remembers the outcomes of a process that has stopped writing. */
 const REMEMBERED_S = 24 * 60 * 60;
@@ -20,6 +20,7 @@ const sources = {
   listNames: read("list-names"),
   countNames: read("count-names"),
   moveNames: read("move-names"),
+  readChanges: read("change-bounds") + read("read-changes"),
 };
 export const readShort = read("read-short");
 
@@ -40,14 +41,14 @@ export function scriptsFor({
     constants({ stateKey, earlyClaimKey, boundsKey: prefix + SETS.leaves, countKey: prefix + SETS.namesInLeaves }) + sources.names;
   // Few batches delete from leaves. In a function of their own, the functions of names.lua are created only for those.
   const dropFromLeaves = `local function dropFromLeaves(list, from, to)\n${names}${sources.dropNames}end\n`;
+  const streamKeys = { changesKey: prefix + SETS.changes, keptKey: prefix + SETS.changesKept, lastChangeKey: prefix + SETS.lastChange };
   const settings = constants({
     stateKey,
     earlyClaimKey,
     claimKey: prefix + SETS.claim,
     digestKey: prefix + SETS.digest,
     openKey: prefix + SETS.open,
-    changesKey: prefix + SETS.changes,
-    keptKey: prefix + SETS.changesKept,
+    ...streamKeys,
     CHANGES_MAX: changesMax,
     CHANGES_BYTES_MAX: changesBytesMax,
     CLAIM_MS,
@@ -61,6 +62,7 @@ export function scriptsFor({
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
     moveNames: { source: names + sources.moveNames, keys: [] },
+    readChanges: { source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges, keys: [] },
   };
 }
 

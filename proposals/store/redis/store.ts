@@ -5,7 +5,7 @@ import type { Redis } from "ioredis";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits } from "../../../protocol/limits.ts";
-import { type Backend, SHORT_BYTES } from "../backend.ts";
+import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
 import type { DatabaseStore } from "../database.ts";
 import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
@@ -98,9 +98,13 @@ type BackendParts = {
 
 function redisBackend({ sender, scripts, redis, prefix, processId }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
-  const [open, changes, digest] = [key(SETS.open), key(SETS.changes), key(SETS.digest)];
+  const [open, digest] = [key(SETS.open), key(SETS.digest)];
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
     sender.call(["EVAL", source, keys.length, ...keys, ...args]);
+  const readChanges = async ({ from, step, limit, bytesMax }: EntryRange) => {
+    const [first, last, entries] = (await run(scripts.readChanges, from, step, limit, bytesMax)) as [number, number, Buffer[]];
+    return { first, last, entries };
+  };
   /** The steps of the move sweep through the large set, so that each finds the names that have collected for its leaves. */
   let nextToMove: Buffer = Buffer.alloc(0);
   return {
@@ -124,16 +128,8 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
       const last = lists.at(-1)?.length ?? 0;
       return last === 0 || last === all.length ? all : all.sort().slice(0, limit);
     },
-    async entries(after, limit) {
-      // Read the newest position first. An entry appended between the two commands is then merely included, which is harmless.
-      const newest = sender.call(["XREVRANGE", changes, "+", "-", "COUNT", 1]) as Promise<RawEntry[]>;
-      const following = limit === 0 ? [] : (sender.call(["XRANGE", changes, `0-${after + 1}`, "+", "COUNT", limit]) as Promise<RawEntry[]>);
-      const [[last], entries] = await Promise.all([newest, following]);
-      return {
-        last: last === undefined ? 0 : positionOf(last),
-        entries: entries.map((entry) => ({ position: positionOf(entry), bytes: entry[1][1] })),
-      };
-    },
+    entries: readChanges,
+    firstPosition: async () => (await readChanges(NO_ENTRIES)).first,
     async digest() {
       const sum = (await sender.call(["GET", digest])) as Buffer | null;
       return sum === null ? 0n : BigInt(`0x${sum.toString("hex")}`);
@@ -149,13 +145,6 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
       redis.disconnect();
     },
   };
-}
-
-/** The id, then one field and its value. */
-type RawEntry = readonly [Buffer, readonly [Buffer, Buffer]];
-
-function positionOf([id]: RawEntry): number {
-  return Number(id.toString("latin1").slice(2));
 }
 
 function lex(bracket: "(" | "[", member: string): Buffer {

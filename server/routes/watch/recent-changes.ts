@@ -6,7 +6,7 @@
  * in insertion order, and is cleared after a failed read or a pause, since a store that is rolled back reuses its positions.
  */
 import { setImmediate as othersTurn } from "node:timers/promises";
-import { nextPageSize } from "../../../proposals/core/page-size.ts";
+import { changeBytes, sumOf } from "../../../proposals/core/page-size.ts";
 import { instanceName } from "../../../protocol/ids.ts";
 import type { Limits } from "../../../protocol/limits.ts";
 import type { Change, Key } from "../../../protocol/types.ts";
@@ -19,8 +19,8 @@ import { assertActive } from "../active.ts";
 const POLL_MS = 50;
 /** After this many polls without a change the watchers get an empty result, so that they can send a heartbeat. */
 const POLLS = 5;
-/** Changes per page: in the first, before their size is known, and at most, since any later change may have megabytes. */
-const PAGE = { first: 4, most: 16 };
+/** The most changes in a page. It also ends at `limits.watchPageBytes`. */
+const PAGE_CHANGES = 16;
 /** Limits concurrent page reads. After a restart all watchers reconnect together, and they share one store connection. */
 const PAGES_AT_ONCE = 4;
 /** The cache is cleared after this long without a read, since a store that is rolled back reuses its positions. */
@@ -47,27 +47,24 @@ export function createRecentChanges(deps: Pick<AppDeps, "store" | "clock" | "rep
   const kept = createChangeCache(limits);
   const readings = new Map<string, Promise<readonly WatchedChange[] | null>>();
   const withPermit = createSemaphore(PAGES_AT_ONCE);
-  let pageEntries = PAGE.first;
   let newest = "";
   let readMs = 0;
 
   const page = async (position: string) => {
     // Another watcher may have read these changes while this one waited for its turn.
     if (kept.after(position).length === 0) {
-      const limit = pageEntries;
-      const found = await store.changes(position, limit);
+      const found = await store.changes(position, PAGE_CHANGES, limits.watchPageBytes);
       if (found === null) return null;
       const { changes } = found;
       readMs = clock.monotonicMs();
-      if (changes.length < limit) newest = changes.at(-1)?.position ?? position;
+      const isFull = changes.length === PAGE_CHANGES || sumOf(changes.map(({ change }) => changeBytes(change))) >= limits.watchPageBytes;
+      if (!isFull) newest = changes.at(-1)?.position ?? position;
       if (changes.length === 0) return [];
       const stream = streamName(deps);
       const watched = changes.map((one, i) =>
         toWatched(one.change, { stream, previous: changes[i - 1]?.position ?? position, position: one.position }),
       );
       kept.add(watched);
-      const sizes = watched.map(({ bytes }) => bytes);
-      pageEntries = nextPageSize(sizes, limits.watchPageBytes, PAGE.most);
     }
     return kept.after(position);
   };
@@ -147,14 +144,16 @@ function createChangeCache(limits: Limits) {
  */
 function toWatched(change: Change, at: { readonly stream: string; readonly previous: string; readonly position: string }): WatchedChange {
   const { stream, previous, position } = at;
+  // The closures below must not capture `change`: they would retain its deleted values, which `bytes` does not count.
+  const { instance, previous: replaced } = change;
   const states = change.writes.flatMap((write) => (write.kind === "value" ? [write] : []));
   const values = states.flatMap(({ id, record }, i) =>
-    record !== null && id !== "" ? [{ key: id as Key, state: record, before: change.previous?.[i] }] : [],
+    record !== null && id !== "" ? [{ key: id as Key, state: record, before: replaced?.[i] }] : [],
   );
   const events = values.map(({ key, state, before }, i) => {
     const make = (more: object) => {
       const id = `${stream}:${i === values.length - 1 ? position : `${previous}/${i + 1}`}`;
-      const data = { ...entryToJson({ key, ...state }), instance: instanceName(change.instance), ...more };
+      const data = { ...entryToJson({ key, ...state }), instance: instanceName(instance), ...more };
       return Buffer.from(`event: ${state.value === null ? "delete" : "put"}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`);
     };
     const texts = new Map<boolean, Buffer>();

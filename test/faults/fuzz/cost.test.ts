@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { routeTargets } from "./cost/routes.ts";
 import { search, type Target } from "./cost/search.ts";
 
-test("no field of a multiplexed read or of a lease grant costs more than its size explains", async (t) => {
-  const names = ["GET /v1/kv/{key} in /v1/joined", "POST /v1/reads in /v1/joined", "POST /v1/leases"];
+test("no field of a multiplexed read, a lease grant or a search among large deletes costs more than its size explains", async (t) => {
+  const names = ["GET /v1/kv/{key} in /v1/joined", "POST /v1/reads in /v1/joined", "POST /v1/leases", "GET /v1/deletions"];
   const targets = (await routeTargets(t)).filter(({ name }) => names.includes(name));
   assert.equal(targets.length, names.length);
   for (const target of targets) assert.deepEqual((await search(target, true)).findings, [], target.name);

@@ -7,7 +7,7 @@ import { virtualClock } from "../../../support/virtual-clock.ts";
 import { formed } from "../../../support/virtual-cluster.ts";
 import { virtualNetwork } from "../../../support/virtual-network.ts";
 import { virtualServer } from "../../../support/virtual-servers.ts";
-import { addStoreLatency, type Ending, restoreKeys, stored } from "./datacenter.ts";
+import { addStoreLatency, type Ending, restoreKeys, stored, storeLargeDeletes } from "./datacenter.ts";
 import { examplesOf } from "./examples.ts";
 import type { Outcome, Target } from "./search.ts";
 import { type Path, toJson } from "./shapes.ts";
@@ -22,6 +22,8 @@ type Send = (request: Encoded) => Promise<Outcome & { readonly start: string }>;
 const JSON_TYPE = { "content-type": "application/json" };
 /** A stream that does not end is read for this long, in virtual time. */
 const STREAM_MS = 100;
+/** The routes that read the change stream. Their targets begin with large deletes as its newest changes. */
+const READS_CHANGES = /^GET \/(v1\/(deletions|watch)|console\/key(\/history|\/value)?)$/;
 
 export async function routeTargets(t: Ending): Promise<Target[]> {
   const cluster = await formed(t, { datacenters: 1 });
@@ -43,6 +45,7 @@ export async function routeTargets(t: Ending): Promise<Target[]> {
   const document: Document = (await app.inject("/openapi.json")).json();
   const { lease } = await replica.grantLease({ ttlMs: fixedLimits.leaseTtlMsMax, idempotencyKey: null, timeoutMs: 10_000 });
   const routes: Route[] = [...operationsOf(document), ...(await Promise.all(consolePaths.map((path) => undocumented(send, path))))];
+  let hasLargeDeletes = false;
   const targetOf = (
     name: string,
     seeds: unknown[],
@@ -56,6 +59,8 @@ export async function routeTargets(t: Ending): Promise<Target[]> {
       const request = encode(input as never);
       if (request === null || !fits(request)) return null;
       await restoreKeys(cluster);
+      if (READS_CHANGES.test(name) && !hasLargeDeletes) await storeLargeDeletes(cluster);
+      hasLargeDeletes = READS_CHANGES.test(name);
       return { inputBytes: headBytes(request) + (request.body?.length ?? 0), run: () => send(request) };
     },
   });
