@@ -37,5 +37,6 @@ function toEvent(fields: Record<string, string>): StreamEvent {
   const { id = "", event, data } = fields as { id?: string; event?: string; data?: string };
   // An id without an event type only says where a new connection continues, as in browsers.
   if (event === undefined || event === "position" || event === "cut") return { id, event: event ?? "position", data: null };
-  return { id, event, data: event === "gap" || data === undefined ? null : JSON.parse(data) } as WatchEvent;
+  // A substring retains the text of its whole chunk, and the application may keep the event. Parsing makes a copy.
+  return { id: JSON.parse(JSON.stringify(id)), event, data: event === "gap" || data === undefined ? null : JSON.parse(data) } as WatchEvent;
 }

@@ -13,6 +13,7 @@ import type { Change, Key } from "../../../protocol/types.ts";
 import { streamName } from "../../changes/search.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { entryToJson, valueToJson } from "../../http/json.ts";
+import { unpooled } from "../../http/unpooled.ts";
 import { assertActive } from "../active.ts";
 
 /** The interval at which the store is polled for changes. Writes do not wait for it. */
@@ -154,7 +155,7 @@ function toWatched(change: Change, at: { readonly stream: string; readonly previ
     const make = (more: object) => {
       const id = `${stream}:${i === values.length - 1 ? position : `${previous}/${i + 1}`}`;
       const data = { ...entryToJson({ key, ...state }), instance: instanceName(instance), ...more };
-      return Buffer.from(`event: ${state.value === null ? "delete" : "put"}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`);
+      return unpooled(Buffer.from(`event: ${state.value === null ? "delete" : "put"}\nid: ${id}\ndata: ${JSON.stringify(data)}\n\n`));
     };
     const texts = new Map<boolean, Buffer>();
     const text = (withPrevious: boolean) => {
