@@ -1,4 +1,4 @@
-/** Reads the change stream (README.md, "The change stream"). With its deleted values, one change can have `encodedBytesMax`. */
+/** Reads the change stream (proposals/store/README.md, "The change stream"). One change can have `encodedBytesMax`. */
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { Change } from "../../protocol/types.ts";
 import type { BackwardPage, Store } from "../ports.ts";
