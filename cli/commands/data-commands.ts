@@ -192,7 +192,7 @@ function registerStreamCommands(program: Command): void {
     .addOption(
       new Option(
         "--initial",
-        "also run the command once at the start: with the current value of --key, or a gap event for a prefix",
+        "also run the command at the start: with a gap event for a prefix, or with the current value of --key, which replaces later gaps too",
       ).conflicts("after"),
     )
     .addHelpText(

@@ -9,13 +9,13 @@ import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
 
-/** `initial`: the event of `--initial`. It reports a state and not a change, so it names no instance. */
-export type HandlerEvent = (WatchEvent & { readonly initial?: undefined }) | InitialEvent;
-type InitialEvent = {
+export type HandlerEvent = (WatchEvent & { readonly initial?: undefined }) | StateEvent;
+/** An event of `--initial`. It reports a state and not a change, so it names no instance. Only the first one has `initial`. */
+type StateEvent = {
   readonly event: WatchEvent["event"];
   readonly id: string;
   readonly data: { readonly key: WireBytes; readonly value: WireBytes | null; readonly version: number } | null;
-  readonly initial: true;
+  readonly initial?: true;
 };
 
 type Handler = {

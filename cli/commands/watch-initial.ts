@@ -1,4 +1,4 @@
-/** `epoxy watch --initial`: an event for the state at the start, in a form that every handler knows already. */
+/** `epoxy watch --initial`: events for the state at the start and after a gap, in a form that every handler knows already. */
 import {
   type Bytes,
   type Client,
@@ -8,39 +8,69 @@ import {
   toWire,
   type WatchEvent,
 } from "../../epoxy-client/src/client.ts";
+import { backoffAfter, isOutage } from "../../epoxy-client/src/outages.ts";
+import { type Runtime, systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { messageOf } from "../exit.ts";
+import { note } from "../output.ts";
 import type { HandlerEvent } from "./watch-handler.ts";
 
+type Options = { readonly key: Bytes | undefined; readonly signal: AbortSignal; readonly runtime?: Runtime };
+type State = Pick<KeyResponse, "version"> & { readonly value: KeyResponse["value"] | null };
+
+/** As for the stream itself, the watch ends once no datacenter has responded for this long. */
+const UNREACHABLE_MS = 60_000;
+
 /**
- * A prefix gets a gap, after which a handler reads the keys. One key gets a put or a delete, since its handler may take the value from
- * standard input. The stream is open by then, so no change is missed.
+ * A prefix gets a gap, after which a handler reads the keys. One key gets a put or a delete in place of every gap, since its handler may
+ * take the value from standard input. The stream is open by then, so no change is missed.
  *
  * @param events a watch with `gapFirst`
  */
 export async function* withInitial(
   events: AsyncIterable<WatchEvent | ProgressEvent>,
   client: Client,
-  { key, signal }: { readonly key: Bytes | undefined; readonly signal: AbortSignal },
+  { key, signal, runtime = systemRuntime }: Options,
 ): AsyncGenerator<HandlerEvent | ProgressEvent> {
   let isFirst = true;
   /** The stream may still deliver changes up to the version that was read, which would take the handler back to older values. */
   let readVersion = 0;
   for await (const event of events) {
-    if (!isFirst) {
-      if (event.event === "gap") readVersion = 0;
-      if (event.event === "gap" || event.event === "progress" || event.data.version > readVersion) yield event;
-    } else if (key === undefined) yield { event: "gap", id: event.id, data: null, initial: true };
+    const initial = isFirst ? ({ initial: true } as const) : {};
+    if (event.event !== "gap") {
+      if (event.event === "progress" || event.data.version > readVersion) yield event;
+    } else if (key === undefined) yield { ...event, ...initial };
     else {
-      const { value, version } = await client.get(key, { mustExist: true }).then((found) => found as KeyResponse, asAbsent);
-      if (signal.aborted) return;
+      const read = (): Promise<State> => client.get(key, { mustExist: true, signal }).then((found) => found as KeyResponse, asAbsent);
+      const state = await (isFirst ? read() : retryOutages(read, signal, runtime)).catch((error: unknown) => {
+        if (!signal.aborted) throw error;
+      });
+      if (state === undefined || signal.aborted) return;
+      const { value, version } = state;
       readVersion = version;
-      yield { event: value === null ? "delete" : "put", id: event.id, data: { key: toWire(key), value, version }, initial: true };
+      yield { event: value === null ? "delete" : "put", id: event.id, data: { key: toWire(key), value, version }, ...initial };
     }
     isFirst = false;
   }
 }
 
+/** A running watch survives the loss of the quorum. A local read would need none, but could return an older value than the handler has. */
+async function retryOutages(read: () => Promise<State>, signal: AbortSignal, runtime: Runtime): Promise<State> {
+  let respondedMs = runtime.nowMs();
+  for (let failures = 0; ; failures++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (signal.aborted || !isOutage(error, true)) throw error;
+      if (error.status !== null) respondedMs = runtime.nowMs();
+      if (runtime.nowMs() - respondedMs > UNREACHABLE_MS) throw error;
+      if (failures === 0) note(`epoxy: waiting to read the key after a gap: ${messageOf(error)}`);
+      await runtime.sleep(backoffAfter(failures, runtime), [signal]);
+    }
+  }
+}
+
 /** Only the error has the version of an absent key. @throws any other error */
-function asAbsent(error: unknown): { readonly value: null; readonly version: number } {
+function asAbsent(error: unknown): State {
   if (error instanceof NothingHappened && error.code === "notFound") return { value: null, version: Number(error.details["version"]) };
   throw error;
 }

@@ -62,6 +62,8 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
     const isExplained =
       error instanceof HandlerFailed || (error instanceof RequestError && error.status === 400 && handled === options.after);
     if (handled !== undefined && !isExplained) note(`epoxy: the watch has ended. Resume with --after ${handled} to miss no change`);
+    if (handled !== undefined && options.initial && options.key !== undefined)
+      note("epoxy: with --after, a gap gives the command an empty input. To continue from the key's current state, use --initial again");
     throw error;
   }
   return exit.done;

@@ -2,11 +2,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { withInitial } from "../../cli/commands/watch-initial.ts";
 import { launcher } from "../../cli/package-root.ts";
+import { unknownVariables } from "../../input/unknown-variables.ts";
 import { Secret } from "../../server/access/secret.ts";
-import { steadyClient, virtualClient } from "../support/clients.ts";
+import { steadyClient, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 import { runCli } from "./api-stub.ts";
@@ -56,6 +58,67 @@ test("changes between the opening of the stream and the read do not take the com
     await client.put("a", "3");
   }
   assert.deepEqual(values, ["2", "3"]);
+});
+
+/** A watch of the key `a` at datacenter 3, which has had its first event and can fail over to datacenter 1. */
+async function watching(t) {
+  const { cluster, servers, urlOf } = await virtualDatacenters(t);
+  const [runtime, stop] = [virtualRuntime(t), new AbortController()];
+  const writer = virtualClient(t, { endpoints: [urlOf(2)] });
+  const client = virtualClient(t, { endpoints: [urlOf(3), urlOf(1)] });
+  await writer.put("a", "first");
+  const options = { key: "a", signal: stop.signal };
+  const events = withInitial(client.watch({ ...options, gapFirst: true }), client, { ...options, runtime });
+  const next = async () => {
+    const { value } = await events.next();
+    return value && [value.event, value.data?.value, value.initial];
+  };
+  assert.deepEqual(await next(), ["put", "first", true]);
+  const stopServer = (datacenter: number) => {
+    servers[datacenter - 1].isListening = false;
+    servers[datacenter - 1].resetConnections();
+  };
+  return { cluster, writer, next, stop, stopServer, sleep: (ms: number) => runtime.sleep(ms, []) };
+}
+
+for (const [name, change, state] of [
+  ["unchanged", () => undefined, ["put", "first"]],
+  ["overwritten", (writer) => writer.put("a", "missed"), ["put", "missed"]],
+  ["deleted", (writer) => writer.delete("a"), ["delete", null]],
+] as const)
+  test(`after a failover, the command gets the state of a key that is ${name}, and then its changes`, async (t) => {
+    const { writer, next, stopServer } = await watching(t);
+    stopServer(3);
+    await change(writer);
+    assert.deepEqual(await next(), [...state, undefined]);
+    await writer.put("a", "later");
+    assert.deepEqual(await next(), ["put", "later", undefined]);
+  });
+
+for (const ending of ["the partition heals", "it is interrupted", "no datacenter responds"])
+  test(`after a failover to a partitioned datacenter, the watch waits until ${ending}`, async (t) => {
+    const { cluster, writer, next, stop, stopServer, sleep } = await watching(t);
+    stopServer(3);
+    cluster.isolate(1);
+    await writer.put("a", "missed");
+    const pending = next();
+    assert.equal(await Promise.race([pending, sleep(90_000).then(() => "waits")]), "waits");
+    if (ending === "the partition heals") {
+      cluster.heal();
+      assert.deepEqual(await pending, ["put", "missed", undefined]);
+    } else if (ending === "it is interrupted") {
+      stop.abort();
+      assert.equal(await pending, undefined);
+    } else {
+      stopServer(1);
+      await assert.rejects(pending, { code: "unreachable" });
+    }
+  });
+
+test("no variable of the guide draws a warning from an epoxy that the command runs", () => {
+  const names = readFileSync(new URL("../../docs/guides/watches.md", import.meta.url), "utf8").match(/EPOXY_WATCH_\w+/g);
+  assert.ok(names.includes("EPOXY_WATCH_INITIAL"));
+  assert.deepEqual(unknownVariables(Object.fromEntries(names.map((name) => [name, "1"]))), []);
 });
 
 test("--initial needs a command, and excludes --after", async () => {
