@@ -20,6 +20,7 @@ import {
   isBase64,
   isEmpty,
   isObject,
+  joinsName,
   withoutLineBreaks,
   withPrefix,
 } from "./entry-formats.ts";
@@ -61,6 +62,7 @@ export class EntryDecoder {
   readonly #pages = new EtcdPages();
   readonly #copies = createCopyFilter();
   #hasRevisions = false;
+  #joinsNames = false;
   /** etcd entries without a lease and outside of a response, and whether any entry there has a value. */
   readonly #bare = { keys: 0, hasValue: false };
 
@@ -105,6 +107,10 @@ export class EntryDecoder {
       [
         leased,
         `${leased} keys with a ${owner} left out: their owners write them. To keep such a key for good, take "${field}" out of its entry.`,
+      ],
+      [
+        this.#joinsNames,
+        `The prefix does not end with a slash, so a key "db/host" becomes ${JSON.stringify(`${this.#options.prefix}db/host`)}. For a folder, end the prefix with /.`,
       ],
       [markers, `${markers} keys of semaphores left out: their holders write them.`],
       [slots, `${slots} keys are slots or queue entries of locks, but have no lease: they block their locks until they are deleted.`],
@@ -156,6 +162,7 @@ export class EntryDecoder {
     // Keys that are left out need not fit.
     if (!entry.isLeased || this.#format === "epoxy") checkSize(entry, this.#options.limits);
     if (entry.isLeased) return entry;
+    this.#joinsNames ||= joinsName(prefix, inFile.key);
     if (typeof entry.key === "string" && SLOT_OR_QUEUE_ENTRY.test(entry.key)) this.#counts.slots++;
     if (typeof entry.value !== "string" || !SEMAPHORE_MARKER.test(entry.value)) return entry;
     this.#counts.markers++;

@@ -100,6 +100,12 @@ export function withPrefix(prefix: EntryBytes, key: EntryBytes): EntryBytes {
   return { base64: btoa(binaryOf(prefix) + binaryOf(key)) };
 }
 
+/** Whether the prefix and the first name in the key run together, as `paris` and `db/host` do. A binary prefix is no name. */
+export function joinsName(prefix: EntryBytes, key: EntryBytes): boolean {
+  if (typeof prefix !== "string" || !/[\p{L}\p{N}]$/u.test(prefix)) return false;
+  return !/^[/:]/.test(typeof key === "string" ? key : atob(key.base64.slice(0, 4)));
+}
+
 export function isEmpty(bytes: EntryBytes): boolean {
   return (typeof bytes === "string" ? bytes : bytes.base64) === "";
 }

@@ -1,45 +1,61 @@
 /** Writes the entries of an import in batches, for `epoxy import` and the console. It also runs in browsers. */
+import { createCopyFilter } from "./consul-entries.ts";
 import type { Entry, EntryBytes } from "./entry-formats.ts";
 
 export type ImportCommand =
   | { readonly kind: "set"; readonly key: EntryBytes; readonly value: EntryBytes }
   | { readonly kind: "checkAndSet"; readonly key: EntryBytes; readonly expectOneOf: readonly [null]; readonly newValue: EntryBytes };
-/** `kept`: keys that existed, and were not overwritten. */
-export type ImportCounts = { readonly written: number; readonly kept: number };
-type Results = readonly { readonly ok: boolean }[];
+export type ImportCounts = {
+  readonly written: number;
+  /** The keys that existed, and were not overwritten. */
+  readonly kept: number;
+  /** The kept keys that have another value than in the file, and the first few of them. */
+  readonly different: { readonly count: number; readonly keys: readonly EntryBytes[] };
+};
+/** `current`: the value of a key that exists. */
+type Result = { readonly ok: boolean; readonly current?: EntryBytes | null | undefined };
+type Count = (command: ImportCommand, result: Result) => void;
 export type ImportTarget = {
   /** Whether existing keys stay. Then the entries must not repeat a key, or its first value would stay too. */
   readonly ifAbsent: boolean;
   readonly commandsMax: number;
-  /** The maximum number of requests in flight. */
+  /** The maximum number of batches in flight. */
   readonly requestsMax: number;
   /** Chooses between text and base64. Equal bytes get the same form. */
   toShortWire(bytes: EntryBytes): EntryBytes;
+  /** Reads linearizably, since a stale read would skip a key that has been deleted. null: absent. @throws RequestError of the client */
+  read(keys: readonly EntryBytes[]): Promise<readonly ({ readonly value: EntryBytes } | null)[]>;
   /** @throws RequestError of the client */
-  propose(commands: readonly ImportCommand[]): Promise<Results>;
+  propose(commands: readonly ImportCommand[]): Promise<readonly Result[]>;
   onProgress(counts: ImportCounts): void;
 };
 type Batch = Map<string, ImportCommand>;
 
 /** The maximum size of a batch's keys and values. Batches have as many keys as a request allows, which minimizes the CPU time per key. */
 const BATCH_CHARS = 256 * 1024;
+/** The keys that are read together. Each may return 1 MiB, so more are read only after small values. */
+const READS = { least: 32, most: 256 };
+const NAMED_KEYS_MAX = 10;
 /** Most values are text that JSON need not escape. They are sent as they are. */
 const UNESCAPED = /^[ !#-[\]-~]*$/;
 
-/** Two writes of one key are applied in their order. @param pieces entries without a lease. @throws what `propose` throws */
+/** Two writes of one key are applied in their order. @param pieces entries without a lease. @throws what `read` and `propose` throw */
 export async function writeEntries(
   pieces: AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>,
   target: ImportTarget,
 ): Promise<ImportCounts> {
-  const counts = { written: 0, kept: 0 };
+  const { counts, count } = createCounter(target);
   const inFlight = new Map<Promise<void>, Batch>();
-  const count = (results: Results): void => {
-    for (const { ok } of results) counts[ok ? "written" : "kept"]++;
-    target.onProgress({ ...counts });
+  const write = async (commands: readonly ImportCommand[]): Promise<void> => {
+    try {
+      await writeBatch(target.ifAbsent ? await withoutExisting(commands, target, count) : commands, target, count);
+    } finally {
+      target.onProgress({ ...counts });
+    }
   };
   const send = async (batch: Batch): Promise<void> => {
     while (inFlight.size >= target.requestsMax) await Promise.race(inFlight.keys());
-    const sent = writeBatch([...batch.values()], target, count).then(() => void inFlight.delete(sent));
+    const sent = write([...batch.values()]).then(() => void inFlight.delete(sent));
     // A failed request stays in `inFlight`, where the next wait finds it.
     sent.catch(() => undefined);
     inFlight.set(sent, batch);
@@ -74,15 +90,51 @@ export async function writeEntries(
   }
 }
 
+function createCounter(target: ImportTarget): { readonly counts: ImportCounts; readonly count: Count } {
+  const counts = { written: 0, kept: 0, different: { count: 0, keys: [] as EntryBytes[] } };
+  const copies = createCopyFilter();
+  const count: Count = (command, { ok, current }) => {
+    counts[ok ? "written" : "kept"]++;
+    if (command.kind === "set" || current == null) return;
+    // A Consul lock is no difference, because an export leaves it out.
+    const value = copies.copyOf({ key: command.key, value: current })?.value ?? current;
+    if (nameOf(value, target) === nameOf(command.newValue, target)) return;
+    if (++counts.different.count <= NAMED_KEYS_MAX) counts.different.keys.push(command.key);
+  };
+  return { counts, count };
+}
+
+/**
+ * Returns the commands whose keys are absent. A failed condition would keep a key too, but every datacenter would store its value again,
+ * in the idempotency record and in the change stream. The commands keep their conditions, for keys that are created after this read.
+ */
+async function withoutExisting(commands: readonly ImportCommand[], target: ImportTarget, count: Count): Promise<ImportCommand[]> {
+  const absent: ImportCommand[] = [];
+  for (let [at, size] = [0, READS.least]; at < commands.length; ) {
+    const part = commands.slice(at, at + size);
+    const found = await target.read(part.map(({ key }) => key));
+    let chars = 0;
+    for (const [index, command] of part.entries()) {
+      const current = found[index]?.value;
+      if (current === undefined) absent.push(command);
+      else count(command, { ok: false, current });
+      chars += lengthOf(current ?? "");
+    }
+    at += part.length;
+    size = chars > BATCH_CHARS ? READS.least : READS.most;
+  }
+  return absent;
+}
+
 /**
  * A condition that is not met returns the current value, so the results may be too large although the request is small. Such a request
  * changes nothing, and the rest of the batch is sent in parts of half its size.
  */
-async function writeBatch(commands: readonly ImportCommand[], target: ImportTarget, count: (results: Results) => void): Promise<void> {
+async function writeBatch(commands: readonly ImportCommand[], target: ImportTarget, count: Count): Promise<void> {
   for (let [at, size] = [0, commands.length]; at < commands.length; ) {
     const part = commands.slice(at, at + size);
     try {
-      count(await target.propose(part));
+      for (const [index, result] of (await target.propose(part)).entries()) count(part[index] as ImportCommand, result);
       at += part.length;
     } catch (error) {
       if (refusalStatusOf(error) !== 413 || part.length === 1) throw error;
@@ -104,7 +156,7 @@ function refusalStatusOf(error: unknown): number | null {
   return outcome === "nothing" ? status : null;
 }
 
-/** Identifies a key, whether the file has it as text or as base64. */
+/** Identifies a key or a value, whether the file has it as text or as base64. */
 export function nameOf(key: EntryBytes, target: Pick<ImportTarget, "toShortWire">): string {
   const short = shortest(key, target);
   return typeof short === "string" ? `t${short}` : `b${short.base64}`;

@@ -212,6 +212,7 @@ function registerStreamCommands(program: Command): void {
     .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")
     .option("--if-absent", "skip keys that already exist; the default with --prefix")
     .addOption(new Option("--overwrite", "replace keys that already exist; the default without --prefix").conflicts("ifAbsent"))
+    .option("--strict", "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys")
     .option("--prefix <prefix>", "put this text before every key of the file; for a folder, end it with /")
     .option("--base64", "the prefix is given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))

@@ -2,9 +2,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/bytes.ts";
-import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
+import type { WireBytes } from "../../epoxy-client/src/client.ts";
 import { NothingHappened } from "../../epoxy-client/src/errors.ts";
-import type { CommandJson, ResultJson } from "../../epoxy-client/src/types.ts";
 import { EntryDecoder } from "../../input/entries.ts";
 import type { Entry, EntryFormat } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
@@ -18,21 +17,22 @@ import { keyOf, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { io } from "../io.ts";
-import { json, line, note } from "../output.ts";
+import { json, line, note, showKey } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 type Options = {
   readonly ifAbsent?: boolean;
   readonly overwrite?: boolean;
+  readonly strict?: boolean;
   readonly format?: EntryFormat;
   readonly allowIncomplete?: boolean;
   readonly prefix?: string;
   readonly base64?: boolean;
 };
 
-/** The maximum number of requests in flight. More would only queue in the datacenter, and delay its other clients. */
+/** The maximum number of batches in flight. More would only queue in the datacenter, and delay its other clients. */
 const REQUESTS_MAX = 4;
-/** How long an import that has begun keeps retrying until a datacenter accepts its writes. */
+/** How long an import that has begun keeps retrying until a datacenter accepts its requests. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
 /** An input that is wrong from its first character is another kind of file, such as etcdctl's plain output, and not broken JSON. */
@@ -52,7 +52,7 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
   const ifAbsent = options.ifAbsent ?? (options.prefix !== undefined && options.overwrite !== true);
   const warnings: string[] = [];
   const repeats = new RepeatedKeys();
-  let counts: ImportCounts = { written: 0, kept: 0 };
+  let counts: ImportCounts = { written: 0, kept: 0, different: { count: 0, keys: [] } };
   let [total, leased, repeated] = [0, 0, 0];
   async function* toWrite(): AsyncGenerator<readonly Entry[]> {
     let index = 0;
@@ -77,7 +77,8 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
       ifAbsent,
       commandsMax: fixedLimits.commandsMax,
       requestsMax: REQUESTS_MAX,
-      propose: (commands) => write(client, commands, counts.written > 0),
+      read: (keys) => retrying(() => Promise.all(keys.map((key) => client.get(key))), counts.written > 0),
+      propose: async (commands) => (await retrying(() => client.propose(commands), counts.written > 0)).results,
       onProgress(latest) {
         counts = latest;
         progress?.say(`${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${total} keys`);
@@ -97,8 +98,16 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
   // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
   if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
   for (const warning of warnings) note(warning);
-  return exit.done;
+  noteDifferent(counts, options);
+  return options.strict === true && (counts.different.count > 0 || total === 0) ? exit.conditionNotMet : exit.done;
 });
+
+function noteDifferent({ different: { count, keys } }: ImportCounts, options: Options): void {
+  if (count === 0) return;
+  note(`${count} keys exist with another value than in the file, and were not changed. To replace them, use --overwrite:`);
+  for (const key of keys) note(`  ${showKey(toWire(fromWire(key)), options)}`);
+  if (count > keys.length) note(`  and ${count - keys.length} more`);
+}
 
 /** @param warnings receives what cannot be imported, at the end of the file. @throws UsageError, CommandError */
 async function* entriesOf({ name, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
@@ -115,10 +124,10 @@ async function* entriesOf({ name, read }: Source, options: Options, warnings: st
 }
 
 /** @param hasBegun once keys have been written, an import also waits out a datacenter that is unavailable for a while */
-async function write(client: Client, commands: readonly CommandJson[], hasBegun: boolean): Promise<readonly ResultJson[]> {
+async function retrying<Response>(request: () => Promise<Response>, hasBegun: boolean): Promise<Response> {
   for (const startMs = performance.now(); ; ) {
     try {
-      return (await client.propose(commands)).results;
+      return await request();
     } catch (error) {
       const isTransient = error instanceof NothingHappened && (error.status === 429 || (hasBegun && (error.status ?? 503) === 503));
       if (!isTransient || performance.now() - startMs > RETRY_TIMEOUT_MS) throw error;

@@ -50,13 +50,16 @@ type RunOptions = { readonly input?: string; readonly env?: Record<string, strin
 const environmentOf = ({ env }: RunOptions) => ({ ...process.env, EPOXY_API: "", EPOXY_TOKEN: "", ...env });
 
 /** Runs a command line in this process, with streams and an environment of its own, and its timeouts on the steady clock. */
-export async function runCli(args: readonly string[], options: RunOptions & { readonly isTerminal?: boolean } = {}): Promise<Ran> {
+export async function runCli(
+  args: readonly string[],
+  options: RunOptions & Pick<Io, "createClient"> & { readonly isTerminal?: boolean } = {},
+): Promise<Ran> {
   // Loaded here, because the client's tests use only the stub.
   const [{ run }, { steadyClient }] = await Promise.all([import("../../cli/run.ts"), import("../support/clients.ts")]);
   const [out, err] = [Object.assign(new PassThrough(), { isTTY: options.isTerminal === true }), new PassThrough()];
   const printed = Promise.all([readText(out), readText(err)]);
   const stdin = Readable.from([Buffer.from(options.input ?? "")]);
-  const given: Io = { stdin, stdout: out, stderr: err, env: environmentOf(options), createClient: steadyClient };
+  const given: Io = { stdin, stdout: out, stderr: err, env: environmentOf(options), createClient: options.createClient ?? steadyClient };
   await withIo(given, () => run(args));
   out.end();
   err.end();

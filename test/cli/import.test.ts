@@ -154,14 +154,17 @@ test("etcdctl's plain output is refused with the command that exports JSON", asy
   }
 });
 
-test("--if-absent does not overwrite existing keys", async () => {
-  const { stdout, stderr, sent } = await importing(many, (seen, number) => done(seen, number > 1), "--if-absent", "--json");
+test("--if-absent writes a repeated key once, on the condition that it is absent", async () => {
+  const absent = { status: 404, body: { error: { code: "notFound", message: "there is no such key", version: 0 } } };
+  let proposals = 0;
+  const respond = (seen: Seen) => (seen.method === "GET" ? absent : done(seen, ++proposals > 1));
+  const { stdout, stderr, sent } = await importing(many, respond, "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
   assert.deepEqual([Number(written) + Number(kept), leased], [4_000, 0]);
   assert.equal(stderr, "The file repeats a key 1000 times. The last value counts.\n");
   assert.ok(Number(kept) > 0);
   assert.deepEqual(
-    commandsOf(sent).filter(({ key }) => key === "k0"),
+    commandsOf(sent.filter(({ method }) => method === "POST")).filter(({ key }) => key === "k0"),
     [{ kind: "checkAndSet", key: "k0", expectOneOf: [null], newValue: "4000" }],
   );
 });

@@ -16,6 +16,7 @@ async function requestsFor(count: number, value: string, acceptedMax = Number.PO
     commandsMax: fixedLimits.commandsMax,
     requestsMax: 1,
     toShortWire: (bytes) => toShortWire(fromWire(bytes)),
+    read: async (keys) => keys.map(() => null),
     async propose(commands) {
       requests.push(commands);
       if (commands.length > acceptedMax)

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
 import { entryFormats } from "../../../input/entry-formats.ts";
-import { adviceAfter, writeEntries } from "../../../input/import-writes.ts";
+import { adviceAfter, type ImportCounts, writeEntries } from "../../../input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { binaryOf, labelOf } from "../../core/bytes.ts";
 import { formatBytes, formatCount, plural } from "../../core/format.ts";
@@ -46,16 +46,25 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
   const entries = plan.data?.entries ?? [];
   const write = async (): Promise<void> => {
     setDone(0);
-    const { written, kept } = await writeEntries([entries], {
+    const { written, kept, different } = await writeEntries([entries], {
       ifAbsent: !overwrites,
       commandsMax: fixedLimits.commandsMax,
       // A browser has few connections, and the page needs some itself.
       requestsMax: 1,
       toShortWire: (bytes) => toShortWire(fromWire(bytes)),
+      read: (keys) => Promise.all(keys.map((key) => client.get(key, { signal: closed }))),
       propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
       onProgress: (counts) => setDone(counts.written + counts.kept),
     });
-    onDone(`Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`);
+    const summary = `Imported ${plural(written, "key")}.${kept > 0 ? ` Left ${plural(kept, "existing key")} unchanged.` : ""}`;
+    if (different.count === 0) onDone(summary);
+    else
+      onDone(
+        <>
+          {summary} <Different {...different} />
+        </>,
+        "warning",
+      );
   };
   const progress = `${formatCount(done)} of ${plural(entries.length, "key")}`;
   const submit = (
@@ -90,6 +99,20 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
         </p>
       )}
     </Dialog>
+  );
+}
+
+function Different({ count, keys }: ImportCounts["different"]): JSX.Element {
+  return (
+    <>
+      The file has another value for {plural(count, "key")}. To write the file's values, import it again with "Overwrite keys that exist".
+      {keys.map((key) => (
+        <p key={binaryOf(key)} class="bytes">
+          {labelOf(key, 100)}
+        </p>
+      ))}
+      {count > keys.length && <p>and {formatCount(count - keys.length)} more</p>}
+    </>
   );
 }
 

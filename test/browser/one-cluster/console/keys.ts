@@ -158,6 +158,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.sees("The flags of 2 keys are not kept");
     await shown.checkLooks("keys-import");
     await confirmWithResult(shown, "Import 2 keys", "Imported 1 key. Left 1 existing key unchanged.");
+    assert.match(await shown.page.$eval(".notice.warning", ({ textContent }) => textContent), /another value for 1 key\..*import\/a$/);
     const values = async () => (await client.list({ prefix: "import/", read: "linearizable" })).entries.map(({ value }) => value);
     assert.deepEqual(await values(), ["old", "new"]);
     await shown.press("Import");
