@@ -21,7 +21,7 @@ export function withClientOptions(command: Command): Command {
   add("--ca-file <file>", "trust the CAs in this PEM file (or EPOXY_CA_FILE)");
   add("--cert-file <file>", "present this client certificate (or EPOXY_CERT_FILE)");
   add("--key-file <file>", "and its key (or EPOXY_KEY_FILE)");
-  add("--timeout <seconds>", "how long to wait for a response, retries included (default 10)");
+  add("--timeout <duration>", "how long to wait for a response, retries included (default 10s)");
   add("--json", "print the API's response as JSON");
   return command;
 }

@@ -10,6 +10,7 @@ import { type ClientTls, type CredentialOptions, followCredentials, tlsOf, token
 import { type ExitCode, exit, UsageError } from "./exit.ts";
 import { io } from "./io.ts";
 import { note } from "./output.ts";
+import { millisecondsOf } from "./time-option.ts";
 
 export const defaultApi = "http://127.0.0.1:7110";
 
@@ -141,7 +142,7 @@ export function endpointOptions(options: GlobalOptions): { endpoints: readonly s
   const env = io().env as Environment;
   const given = options.api ?? splitAddresses(unwrapped(env.EPOXY_API ?? ""));
   const endpoints = (given.length === 0 ? [defaultApi] : given).map((url) => withoutUser(checkUrl(url)));
-  const timeoutMs = options.timeout === undefined ? 10_000 : secondsOf("--timeout", options.timeout, 0.001, 60) * 1_000;
+  const timeoutMs = options.timeout === undefined ? 10_000 : millisecondsOf("--timeout", options.timeout, 0.001, 60);
   return { endpoints, timeoutMs };
 }
 
@@ -160,21 +161,16 @@ function rangeInWords({ min, max }: { readonly min: number; readonly max: number
 }
 
 /** @throws UsageError */
-export function numberOf(name: string, text: string, min: number, max: number, what = "a number"): number {
+export function numberOf(name: string, text: string, min: number, max: number): number {
   const value = Number(text);
   if (text.trim() === "" || !(value >= min && value <= max))
-    throw new UsageError(`${name} must be ${what} from ${min} to ${max}, not ${JSON.stringify(text)}`);
+    throw new UsageError(`${name} must be a number from ${min} to ${max}, not ${JSON.stringify(text)}`);
   return value;
-}
-
-/** A duration. The error names the unit, because the API takes milliseconds and other tools take "10s". @throws UsageError */
-export function secondsOf(name: string, text: string, min: number, max: number): number {
-  return numberOf(name, text, min, max, "a number of seconds");
 }
 
 /** The option `--max-age`, in the client's form. @throws UsageError */
 export function maxAgeOf({ maxAge }: { readonly maxAge?: string }): number | undefined {
-  return maxAge === undefined ? undefined : Math.round(secondsOf("--max-age", maxAge, 0, 3_600) * 1_000);
+  return maxAge === undefined ? undefined : millisecondsOf("--max-age", maxAge, 0, 3_600);
 }
 
 export function checkUrl(text: string): string {

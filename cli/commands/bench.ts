@@ -9,6 +9,7 @@ import { type Context, clientOptions, integer, numberOf, withClient } from "../c
 import { parseStore } from "../dev/stores.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { json, line, note, type Row, table } from "../output.ts";
+import { durationOf } from "../time-option.ts";
 
 type Options = {
   readonly clients: string;
@@ -63,7 +64,10 @@ async function run(kind: Kind, context: Context<Options>): Promise<ExitCode> {
     readShare: numberOf("--reads", options.reads ?? "0", 0, 1),
     prefix: `bench/${process.pid}.${Date.now().toString(36)}`,
   });
-  const [seconds, warmUpSeconds] = [numberOf("--seconds", options.seconds, 0.1, 86_400), numberOf("--warm-up", options.warmUp, 0, 3_600)];
+  const [seconds, warmUpSeconds] = [
+    durationOf("--seconds", options.seconds, 0.1, 86_400),
+    durationOf("--warm-up", options.warmUp, 0, 3_600),
+  ];
   const target = await targetOf(kind, context);
   try {
     if (options.json !== true) note(`runs: ${runs.length}, each with ${warmUpSeconds} s to warm up and ${seconds} s that count`);

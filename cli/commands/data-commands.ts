@@ -16,7 +16,7 @@ const sinceHelp = "only keys deleted since then: a duration such as 15m, 2h or 7
 
 function maxAgeOption(): Option {
   const help = "accept a result that is at most this stale, which usually saves the round trip to other datacenters";
-  return new Option("--max-age <seconds>", help).conflicts("read");
+  return new Option("--max-age <duration>", help).conflicts("read");
 }
 
 /** Without `--prefix`, `get` needs a key and takes none of the options of a list. */
@@ -43,12 +43,13 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--if-version <version>", "write only if the key has this version")
     .option("--lease <id>", "delete the key when this lease expires or is revoked; exit code 3 if it already has")
     .addOption(
-      new Option("--ttl <seconds>", "delete the key after this time, at most 604800 (7 days), by granting a lease for it").conflicts(
-        "lease",
-      ),
+      new Option("--ttl <duration>", "delete the key after this time, from 2s to 7d, by granting a lease for it").conflicts("lease"),
     )
     .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
-    .addHelpText("after", "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 60\n  epoxy put photo - < photo.jpg")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy put greeting hello\n  epoxy put session/42 alice --ttl 30m\n  epoxy put photo - < photo.jpg",
+    )
     .action(async (...all) => (await import("./put.ts")).put(...all));
   withKey(program.command("get [key]"))
     .usage("[options] <key>")
@@ -63,7 +64,7 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--limit <n>", "with --prefix: list at most this many keys")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get greeting --max-age 0.5\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
+      "\nExamples:\n  epoxy get greeting\n  epoxy get greeting --read local --json\n  epoxy get greeting --max-age 500ms\n  epoxy get config/ --prefix\n  epoxy get --base64 /wA=          the key of the two bytes ff 00",
     )
     .hook("preAction", checkGet)
     .action(async (...all) => {

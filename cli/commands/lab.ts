@@ -12,6 +12,7 @@ import { integer, numberOf } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note, table } from "../output.ts";
+import { durationOf } from "../time-option.ts";
 
 type Options = Partial<
   Record<
@@ -54,7 +55,7 @@ export async function revisited(options: Pick<Options, "seconds" | "clients" | "
   await withUsage(async () => {
     const found = await runRevisited(
       {
-        seconds: numberOf("--seconds", options.seconds ?? "5", 2, 3_600),
+        seconds: durationOf("--seconds", options.seconds ?? "5", 2, 3_600),
         clientsPerRegion: integer("--clients", options.clients ?? "10", { min: 1, max: 1_000 }),
         seed: integer("--seed", options.seed ?? "1", { min: 0, max: 2 ** 31 }),
       },
@@ -127,8 +128,8 @@ function settingOf(options: Options): Omit<Setting, "protocol"> {
     leader: indexOf("--leader", options.leader) ?? 0,
     hotKeyAt: indexOf("--hot-key-at", options.hotKeyAt),
     down: indexOf("--down", options.down),
-    seconds: numberOf("--seconds", options.seconds ?? `${defaults.seconds}`, 2, 3_600),
-    overheadMs: numberOf("--overhead", options.overhead ?? "0", 0, 1_000),
+    seconds: durationOf("--seconds", options.seconds ?? `${defaults.seconds}`, 2, 3_600),
+    overheadMs: durationOf("--overhead", options.overhead ?? "0", 0, 1_000, "milliseconds"),
     jitter: share("--jitter", options.jitter ?? "0"),
     seed: integer("--seed", options.seed ?? "1", { min: 0, max: 2 ** 31 }),
     workload: {

@@ -16,7 +16,7 @@ SIGKILL cannot be passed on. If it ends epoxy lock at a terminal, the command ru
 expires after --ttl. Without a terminal, a guard process kills the command's process group.
 
 Example:
-  epoxy lock --wait 60 nightly-report -- ./report.sh --all`;
+  epoxy lock --wait 1m nightly-report -- ./report.sh --all`;
 
 /** Commander's passThroughOptions stops at the first operand, but our options may also follow the key. */
 class LockCommand extends Command {
@@ -31,8 +31,8 @@ export function registerLeaseCommands(program: Command): void {
   withClientOptions(lock)
     .usage("[options] <key> [--] <command...>")
     .description("run a command while holding a lock; exits with the command's code, or with 3 if the lock is not free")
-    .option("--wait <seconds>", "how long to wait for the lock, also during an outage (default: until it is free)")
-    .option("--ttl <seconds>", "how long the lock outlives this process if it is killed (default: 15)")
+    .option("--wait <duration>", "how long to wait for the lock, also during an outage (default: until it is free)")
+    .option("--ttl <duration>", "how long the lock outlives this process if it is killed (default: 15s)")
     .option("--limit <holders>", "make it a semaphore for this many holders (default: 1)")
     .option("--ordered", "wait in a queue, and be served in the order of arrival")
     .option("--owner <text>", "what epoxy lock-status shows (default: HOST:PID with --limit or --ordered, otherwise locked)")
@@ -44,10 +44,10 @@ export function registerLeaseCommands(program: Command): void {
     .addHelpText("after", "\nExample:\n  epoxy lock-status nightly-report")
     .action(async (...all) => (await import("./lock-status.ts")).lockStatus(...all));
   const lease = program.command("lease").description("grant, renew, revoke and list leases, with which keys expire");
-  withClientOptions(lease.command("grant [seconds]"))
+  withClientOptions(lease.command("grant [ttl]"))
     .description("grant a lease and print its id")
-    .option("--ttl <seconds>", "how long it lasts without a renewal, in place of the argument (default: 15)")
-    .addHelpText("after", "\nExample:\n  epoxy lease grant 60")
+    .option("--ttl <duration>", "how long it lasts without a renewal, in place of the argument (default: 15s)")
+    .addHelpText("after", "\nExample:\n  epoxy lease grant 60s")
     .action(async (...all) => (await import("./lease.ts")).grant(...all));
   withClientOptions(lease.command("renew <lease>"))
     .description("restart the TTL of a lease; exit code 3 if it has expired or was revoked")

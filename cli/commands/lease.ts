@@ -1,21 +1,22 @@
 import { textOf } from "../../epoxy-client/src/client.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { secondsOf, withClient } from "../context.ts";
+import { withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { line, note, json as printJson, table } from "../output.ts";
+import { millisecondsOf } from "../time-option.ts";
 
 type Listed = { readonly id: string; readonly ttlMs: number; readonly leftMs: number };
 type Page = { readonly leases: readonly Listed[]; readonly cursor: string | null };
 
 /** The option `--ttl`, in the client's form. @throws UsageError */
 export function ttlOf(ttl: string | undefined, name = "--ttl"): { readonly ttlMs?: number } {
-  return ttl === undefined ? {} : { ttlMs: Math.round(secondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) * 1_000) };
+  return ttl === undefined ? {} : { ttlMs: millisecondsOf(name, ttl, 2, fixedLimits.leaseTtlMsMax / 1_000) };
 }
 
-export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }, [seconds]) => {
-  if (seconds !== undefined && options.ttl !== undefined) throw new UsageError("give the TTL once: as an argument, or with --ttl");
+export const grant = withClient<{ readonly ttl?: string }>(async ({ client, options, json }, [ttl]) => {
+  if (ttl !== undefined && options.ttl !== undefined) throw new UsageError("give the TTL once: as an argument, or with --ttl");
   // It is not renewed after the client is closed.
-  const { id, ttlMs, tokenBase } = await client.lease(seconds === undefined ? ttlOf(options.ttl) : ttlOf(seconds, "the TTL in seconds"));
+  const { id, ttlMs, tokenBase } = await client.lease(ttl === undefined ? ttlOf(options.ttl) : ttlOf(ttl, "the TTL"));
   if (json) printJson({ id, ttlMs, tokenBase });
   else line(id);
   return exit.done;

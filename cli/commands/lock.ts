@@ -3,11 +3,12 @@ import type { StdioOptions } from "node:child_process";
 import { constants, hostname } from "node:os";
 import { type Client, type LockHandle, type LossReason, NothingHappened, type RequestError } from "../../epoxy-client/src/client.ts";
 import { limitIn, limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/lock-keys.ts";
-import { integer, secondsOf, withClient } from "../context.ts";
+import { integer, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";
 import { type Job, startJob } from "../job.ts";
 import { note, quote } from "../output.ts";
+import { millisecondsOf } from "../time-option.ts";
 import { ttlOf } from "./lease.ts";
 
 type Options = {
@@ -37,7 +38,7 @@ const forwarded = "HUP INT QUIT TERM USR1 USR2 ALRM VTALRM PROF XCPU ABRT TRAP S
 
 export const lock = withClient<Options>(async ({ client, options }, [key = "", ...command]) => {
   const stdioOf = captureInheritedFiles();
-  const waitMs = options.wait === undefined ? {} : { waitMs: secondsOf("--wait", options.wait, 0, 1_000_000) * 1_000 };
+  const waitMs = options.wait === undefined ? {} : { waitMs: millisecondsOf("--wait", options.wait, 0, 1_000_000) };
   // Without a listener, SIGUSR1 opens Node's debugger, also while we wait.
   process.on("SIGUSR1", () => undefined);
   // A closed standard error must not end this process while the command runs.

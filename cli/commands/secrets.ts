@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { dayOf } from "../../server/access/certificates.ts";
 import { certificatesIn } from "../../server/access/pem.ts";
-import { integer } from "../context.ts";
 import { shellWord } from "../dev/invocation.ts";
 import { CommandError, UsageError } from "../exit.ts";
 import { line } from "../output.ts";
@@ -26,6 +25,7 @@ import {
   replaceCertificates,
 } from "../secrets/folder.ts";
 import { CA_DAYS, certify, DAY_MS, hostsIn, issue, type Profile } from "../secrets/x509.ts";
+import { durationOf } from "../time-option.ts";
 
 type Options = { readonly out: string; readonly days: string };
 
@@ -105,7 +105,7 @@ export function renew(args: readonly string[], options: Options): void {
 
 function parseOptions({ out, days }: Options): { readonly out: string; readonly days: number } {
   if (out === "") throw new UsageError("--out is empty: give the path of a folder");
-  return { out, days: integer("--days", days, { min: 1, max: CA_DAYS }) };
+  return { out, days: durationOf("--days", days, 1, CA_DAYS, "days") };
 }
 
 /** A certificate ends with its CA at the latest, since it is not accepted after that. */

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli } from "./api-stub.ts";
+import { virtualCli } from "./virtual-cli.ts";
 
 const env = { EPOXY_TOKEN: adminToken };
 
@@ -42,4 +43,12 @@ test("put --ttl combines with a condition and an idempotency key", async (t) => 
   const { lease } = JSON.parse((await at("get", "k", "--json")).stdout);
   assert.match((await at("lease", "list")).stdout, new RegExp(`^${lease}\t600\t\\d+\n$`));
   assert.equal((await at("put", "k", "v", "--ttl", "600", "--lease", lease)).code, 2);
+});
+
+test("a duration takes a unit, and a number without one is in seconds", async (t) => {
+  const { run } = await virtualCli(t);
+  for (const words of ["lease grant 600", "lease grant 1h", "lease grant --ttl 1h30m", "put k v --ttl 24h", "get k --max-age 500ms"])
+    assert.equal((await run(`${words} --timeout 5s`)).stderr, "", words);
+  const { leases } = JSON.parse((await run("lease list --json")).stdout);
+  assert.deepEqual(new Set(leases.map(({ ttlMs }) => ttlMs)), new Set([600_000, 3_600_000, 5_400_000, 86_400_000]));
 });

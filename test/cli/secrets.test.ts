@@ -108,7 +108,7 @@ test("bad input is refused whole", async (t) => {
   for (const name of ["ca.key", "Clients"]) await refuses(`generate ${name}=b`, /is reserved/);
   await refuses("generate paris=a tokyo", /"tokyo" has no hosts/);
   await refuses("generate paris=a Paris=b", /Paris is given twice/);
-  await refuses("generate paris=a --days 0", /--days must be a whole number from 1 to 3650/);
+  await refuses("generate paris=a --days 0", /--days must be a duration from 1 to 3650 days/);
   for (const line of ["client orders", "renew paris"]) await refuses(line, /has no CA/);
 });
 

@@ -171,9 +171,9 @@ for (const command of ["start", "server"])
   });
 
 test("wrong settings are listed, and nothing is started", async (t) => {
-  const service = start(t, "--shutdown-delay-ms", "5s", "--api-listen", "nowhere");
+  const service = start(t, "--shutdown-delay-ms", "soon", "--api-listen", "nowhere");
   assert.equal(await service.exitCode, 2);
-  assert.match(service.lines.join("\n"), /^epoxy: 2 settings are wrong:\n {2}- api-listen .*\n {2}- shutdown-delay-ms must be .*"5s"$/);
+  assert.match(service.lines.join("\n"), /^epoxy: 2 settings are wrong:\n {2}- api-listen .*\n {2}- shutdown-delay-ms must be .*"soon"$/);
 });
 
 test("a port in use and a wrong identity end the service with the cause, at every log level", async (t) => {

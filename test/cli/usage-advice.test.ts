@@ -4,10 +4,12 @@ import { test } from "node:test";
 import { runCli, startStub } from "./api-stub.ts";
 
 const cases: readonly (readonly [string, RegExp])[] = [
-  ["get k --max-age 5000", /--max-age must be a number of seconds from 0 to 3600, not "5000"/],
-  ["get k --timeout 5s", /--timeout must be a number of seconds/],
-  ["put k v --ttl 10s", /--ttl must be a number of seconds from 2 to 604800, not "10s"/],
-  ["lock --wait 1m k true", /--wait must be a number of seconds/],
+  ["get k --max-age 5000", /--max-age must be a duration from 0 to 3600 seconds, not "5000"/],
+  ["get k --timeout 5m", /--timeout must be a duration from 0.001 to 60 seconds/],
+  ["put k v --ttl 8d", /--ttl must be a duration from 2 to 604800 seconds, not "8d"/],
+  ["lock --wait 1M k true", /--wait must be a duration.*add a unit: ms, s, m, h, d or w/],
+  ["lab --overhead 2s", /--overhead must be a duration from 0 to 1000 milliseconds/],
+  ["bench read --warm-up 2h", /--warm-up must be a duration from 0 to 3600 seconds/],
   ["lock -n 3 k true", /Use --limit HOLDERS/],
   ["lock -n=3 k true", /Use --limit HOLDERS/],
   ["watch config/ ./reload.sh", /epoxy watch PREFIX -- COMMAND/],

@@ -79,6 +79,7 @@ test("a server whose peer port is in use closes its API and its store", async (t
 });
 
 test("the shutdown delay is a whole number of milliseconds", () => {
-  for (const shutdownDelayMs of ["-1", "1.5", "5s", "3600001"])
+  assert.equal(loadSettings({ flags: { shutdownDelayMs: "5s" }, environment: {} }).shutdownDelayMs, 5_000);
+  for (const shutdownDelayMs of ["-1", "1.5", "2h", "3600001"])
     assert.throws(() => loadSettings({ flags: { shutdownDelayMs }, environment: {} }), /shutdown-delay-ms must be a whole number/);
 });
