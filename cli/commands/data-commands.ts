@@ -86,6 +86,9 @@ function registerSingleKeyCommands(program: Command): void {
     .option("--version <version>", "the version that the key must have")
     .option("--value <value>", "the new value (- reads standard input)")
     .option("--delete", "delete the key instead of writing a value")
+    .addOption(
+      new Option("--keep-ttl", "keep the key's lease; without this, the key becomes permanent").conflicts(["delete", "idempotencyKey"]),
+    )
     .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
     .addHelpText(
       "after",

@@ -27,6 +27,8 @@ function reason(result: ResultJson, checks: TxnJson["checks"]): string {
       return `check ${result.failed} failed: the key ${quote(checks[result.failed]?.key ?? null)} is ${quote(result.current)}, version ${result.version}`;
     case "notACounter":
       return "the value of the key is not a 64-bit whole number";
+    case "leaseNotFound":
+      return "the lease has expired, was revoked, or was never granted in this cluster";
     default:
       return JSON.stringify(result);
   }

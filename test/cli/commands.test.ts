@@ -277,7 +277,9 @@ describe("commands", () => {
       assert.equal(ran.code, code, ran.stderr);
       if (stdout !== undefined) assert.match(ran.stdout, stdout);
       if (stderr !== undefined) assert.match(ran.stderr, stderr);
-      for (const [field, value] of Object.entries(sent ?? {})) assert.equal(stub.seen[0]?.[field as keyof Seen], value);
+      // A cas first reads the key, to see whether it has a TTL.
+      for (const [field, value] of Object.entries(sent ?? {}))
+        assert.equal(stub.seen.at(args[0] === "cas" ? -1 : 0)?.[field as keyof Seen], value);
     });
   }
 });
