@@ -4,12 +4,14 @@
  */
 import type { Command } from "commander";
 import { UsageError } from "./exit.ts";
+import { note, quote } from "./output.ts";
 
 /** The first match counts. `instead` is the advice for a command that is not translated. */
 type ForeignCommand = { readonly words: string; readonly runs: string } | { readonly words: string; readonly instead: string };
 
 const ACCESS = "Epoxy has no users or roles. Tokens are in the servers' settings, and are given with --token-file or EPOXY_TOKEN";
-const NO_HISTORY = "Epoxy keeps no history of values. `epoxy members purge-tombstones` explains how to purge tombstones";
+const HISTORY = "The console shows a key's recent versions in its History tab, and `epoxy list --deleted` shows deleted values";
+const COMPACTION = `earlier values stay in the change stream, which is trimmed automatically. ${HISTORY}. \`epoxy members purge-tombstones\` explains how to purge tombstones`;
 
 const FOREIGN_COMMANDS: readonly ForeignCommand[] = [
   { words: "member update", instead: "edit the output of `epoxy members --json`, and give it to `epoxy members set FILE`" },
@@ -40,7 +42,7 @@ const FOREIGN_COMMANDS: readonly ForeignCommand[] = [
   { words: "agent", instead: "`epoxy dev` runs a local cluster, and `epoxy start` runs a datacenter" },
   { words: "join", instead: "use `epoxy members add NAME --peer-url URL --api-url URL`" },
   ...["leave", "force-leave"].map((words) => ({ words, instead: "use `epoxy members remove NAME`" })),
-  ...["compact", "compaction", "defrag"].map((words) => ({ words, instead: NO_HISTORY })),
+  ...["compact", "compaction", "defrag"].map((words) => ({ words, instead: COMPACTION })),
   ...["auth", "user", "role", "acl"].map((words) => ({ words, instead: ACCESS })),
 ];
 
@@ -58,7 +60,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^epoxy (get|del): .*(option '--from-key|too many arguments)/, "Epoxy has no key ranges: give one key, or a prefix with --prefix."],
   [/^epoxy (cp|mv): .*option '--?(r|R|recursive|recurse)'/, "Use --prefix for a folder."],
   [/^epoxy (cp|mv): .*option '(-f|--force)'/, "Use --overwrite."],
-  [/^epoxy get: .*option '--rev/, "Epoxy keeps only the current value of a key."],
+  [/^epoxy get: .*option '--rev/, `A read returns the current value. ${HISTORY}.`],
   [/^epoxy watch: .*option '--rev/, "Resume with --after POSITION, the id of an event in `epoxy watch --json`."],
   [/^epoxy watch: .*option '--prev-kv/, "Use --previous."],
   [/^epoxy watch: .*option '-(type|key|prefix)/, "Use `epoxy watch PREFIX` or `epoxy watch --key KEY`."],
@@ -79,8 +81,17 @@ export function translateForeignCommand(program: Command, args: readonly string[
   const foreign = FOREIGN_COMMANDS.find(({ words }) => words.split(" ").every((word, i) => args[at + i] === word));
   if (foreign === undefined) return args;
   if ("instead" in foreign) throw new UsageError(`there is no command "${foreign.words}" in this form: ${foreign.instead}`);
+  if (args[at] === "kv") program.hook("preAction", (_, command) => warnOfLeadingSlash(command.args[0] ?? ""));
   const rest = args.slice(at + foreign.words.split(" ").length);
   return [...args.slice(0, at), ...foreign.runs.split(" "), ...(args[at] === "kv" ? fromConsul(foreign.runs, rest) : rest)];
+}
+
+/** The slash is not stripped, because keys from etcd begin with one, and a script may mean those. */
+function warnOfLeadingSlash(key: string): void {
+  if (!key.startsWith("/")) return;
+  note(
+    `epoxy: consul strips the leading slash of ${quote(key)}, but here it is part of the name. For the same keys as in Consul, leave it out`,
+  );
 }
 
 function fromConsul(command: string, args: readonly string[]): readonly string[] {

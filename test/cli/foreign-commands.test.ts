@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { runCli, startStub } from "./api-stub.ts";
+import { virtualCli } from "./virtual-cli.ts";
 
 test("commands of etcdctl and consul with the same meaning run against three replicas", async (t) => {
   const { places } = await servedCluster(t);
@@ -38,10 +39,22 @@ test("commands of etcdctl and consul with the same meaning run against three rep
   assert.equal(await run("version"), await run("--version"));
 });
 
+test("the kv commands keep a leading slash, and warn that consul strips it", async (t) => {
+  const { client, run } = await virtualCli(t);
+  for (const words of ["kv put shop/a /path", "put /shop/b 1"]) assert.equal((await run(words)).stderr, "", words);
+  for (const words of ["kv put /shop/a 1", "kv get --timeout 5 /shop/a", "kv get -recurse /shop/", "kv delete -recurse /shop/"]) {
+    const { code, stderr } = await run(words);
+    assert.equal(code, 0, words);
+    assert.match(stderr, /consul strips the leading slash of "\/shop\/.*leave it out/, words);
+  }
+  assert.deepEqual((await client.list()).entries, [{ key: "shop/a", value: "/path", version: 1 }]);
+});
+
 const refused: readonly (readonly [string, RegExp])[] = [
   ["snapshot restore f", /epoxy restore FILE --store URL/],
   ["lease keep-alive 1", /epoxy lease renew ID/],
-  ["--json compact 7", /no history/],
+  ["--json compact 7", /trimmed automatically.*console.*History/],
+  ["get k --rev 1", /console.*History/],
   ["user add root", /--token-file/],
   ["kv put k @file", /epoxy put KEY - < file/],
   ["kv put --base64 aw== dg==", /applies to the key/],
