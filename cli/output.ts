@@ -9,6 +9,7 @@ import { type Io, io, type Output } from "./io.ts";
 export type Row = readonly (string | number)[];
 
 const withBinaryStdout = new WeakSet<Io>();
+const lastChars = new WeakMap<Io, string>();
 
 function textStream(): Output {
   return withBinaryStdout.has(io()) ? io().stderr : io().stdout;
@@ -23,6 +24,13 @@ export function keepStdoutForBytes(): void {
 export function write(text: string): void {
   const stream = textStream();
   stream.write(stream.isTTY ? escapeControls(text) : text);
+  if (text !== "") lastChars.set(io(), text.slice(-1));
+}
+
+/** What `write` has printed so far. */
+export function printed(): "nothing" | "lines" | "partOfLine" {
+  const last = lastChars.get(io());
+  return last === undefined ? "nothing" : last === "\n" ? "lines" : "partOfLine";
 }
 
 /** Escapes control characters, except those of plain text: tabs and line ends. */

@@ -1,37 +1,66 @@
 /** Runs one command line, and turns its error into a message and an exit code. */
 
-import { CommanderError } from "commander";
+import { type Command, CommanderError } from "commander";
 import { RequestError } from "../epoxy-client/src/errors.ts";
 import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
 import { translateForeignCommand } from "./foreign-commands.ts";
 import { io } from "./io.ts";
-import { json, note } from "./output.ts";
+import { json, line, note, printed } from "./output.ts";
 import { buildProgram } from "./program.ts";
+
+/** Programs take each line of their output for an event, and the first line of `epoxy dev` for a running cluster. */
+const STREAMING: ReadonlySet<string> = new Set(["dev", "watch"]);
 
 /** @param args the arguments after `epoxy` */
 export async function run(args: readonly string[]): Promise<void> {
-  // From the parsed options, because a `--json` among the arguments may belong to the command that `epoxy lock` runs.
-  let wantsJson = false;
+  let started: Command | undefined;
   const program = buildProgram().hook("preAction", (_, command) => {
-    wantsJson = command.optsWithGlobals<{ json?: boolean }>().json === true;
+    started = command;
+    // The option may come before the name of a command that reads only its own options.
+    if (hasJson(command) && command.options.some(({ long }) => long === "--json")) command.setOptionValue("json", true);
   });
   try {
     await program.parseAsync(translateForeignCommand(program, args), { from: "user" });
   } catch (error) {
-    report(error, program.args[0], wantsJson);
+    // Commander also throws after --help and --version.
+    io().exitCode = error instanceof CommanderError ? (error.exitCode === 0 ? exit.done : exit.usage) : exitCodeOf(error);
+    const command = started ?? deepestOf(program);
+    const wantsJson = started === undefined ? mentionsJson(command, args) : hasJson(started);
+    if (wantsJson && io().exitCode !== exit.done) printErrorDocument(error, command.name());
+    // Commander has already printed its message.
+    if (!(error instanceof CommanderError)) explain(error, program.args[0]);
   }
 }
 
-function report(error: unknown, command: string | undefined, wantsJson: boolean): void {
-  if (error instanceof CommanderError) {
-    // Commander has already printed its message. Its exit code is 0 after --help and --version.
-    io().exitCode = error.exitCode === 0 ? exit.done : exit.usage;
-    return;
+/** The command at which parsing has stopped. */
+function deepestOf(parent: Command): Command {
+  const child = parent.commands.find((each) => each.name() === parent.args[0]);
+  return child === undefined ? parent : deepestOf(child);
+}
+
+function hasJson(command: Command): boolean {
+  return command.optsWithGlobals<{ json?: boolean }>().json === true;
+}
+
+/** For a command line that could not be parsed. The arguments of `epoxy lock` may belong to the command that it runs, even without `--`. */
+function mentionsJson(command: Command, args: readonly string[]): boolean {
+  if (command.name() === "lock") return hasJson(command);
+  return args.find((arg) => arg === "--json" || arg === "--") === "--json";
+}
+
+function printErrorDocument(error: unknown, command: string): void {
+  // A list that failed part way stays invalid JSON, so that no program takes it for complete.
+  if (printed() === "partOfLine") line("");
+  const message = messageOf(error).replace(/^error: /, "");
+  if (error instanceof RequestError) json(error.response ?? { error: { code: error.code, message, ...error.details } });
+  else if (printed() === "nothing" && !STREAMING.has(command)) {
+    const [code = "error"] = Object.entries(exit).find(([, number]) => number === io().exitCode) ?? [];
+    json({ error: { code, message } });
   }
-  io().exitCode = exitCodeOf(error);
-  const text = messageOf(error);
-  if (wantsJson && error instanceof RequestError) json(error.response ?? { error: { code: error.code, message: text, ...error.details } });
-  note(`epoxy: ${text}`);
+}
+
+function explain(error: unknown, command: string | undefined): void {
+  note(`epoxy: ${messageOf(error)}`);
   const hint = hintOf(error, command);
   if (hint !== null) note(hint);
   if (io().env["EPOXY_DEBUG"] !== undefined && error instanceof Error) note(String(error.stack));

@@ -6,9 +6,9 @@ import { localApiUrl } from "../../server/settings/local-api.ts";
 import { variable } from "../../server/settings/sources.ts";
 import { tlsOf } from "../client-credentials.ts";
 import { endpointOptions, globalOptions } from "../context.ts";
-import { exit, messageOf } from "../exit.ts";
+import { CommandError, exit, messageOf } from "../exit.ts";
 import { io } from "../io.ts";
-import { json, line, note } from "../output.ts";
+import { json, line } from "../output.ts";
 
 type Options = { readonly live?: boolean; readonly allowJoining?: boolean; readonly config?: string; readonly apiListen?: string };
 type Response = { readonly status: number; readonly body: string };
@@ -26,7 +26,7 @@ export async function health(options: Options, command: Command): Promise<void> 
     else for (const { url, text } of probes) line(`${url}: ${text}`);
     if (ok) io().exitCode = exit.done;
   } catch (error) {
-    note(`epoxy: ${messageOf(error)}`);
+    throw new CommandError(messageOf(error), exit.error, { cause: error });
   }
 }
 

@@ -22,14 +22,18 @@ export const grant = withClient<{ readonly ttl?: string }>(async ({ client, opti
   return exit.done;
 });
 
-export const renew = withClient(async ({ client }, [id = ""]) => {
-  if (await client.renewLease(id)) return exit.done;
+export const renew = withClient(async ({ client, json }, [id = ""]) => {
+  const renewed = await client.renewLease(id);
+  if (json) printJson({ id, renewed });
+  if (renewed) return exit.done;
   note(`lease ${id} has expired, was revoked, or was never granted`);
   return exit.conditionNotMet;
 });
 
-export const revoke = withClient(async ({ client }, [id = ""]) => {
-  if (await client.revokeLease(id)) return exit.done;
+export const revoke = withClient(async ({ client, json }, [id = ""]) => {
+  const revoked = await client.revokeLease(id);
+  if (json) printJson({ id, revoked });
+  if (revoked) return exit.done;
   note(`lease ${id} had already expired or been revoked, or was never granted`);
   return exit.conditionNotMet;
 });
