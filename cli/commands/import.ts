@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/bytes.ts";
 import type { WireBytes } from "../../epoxy-client/src/client.ts";
 import { NothingHappened } from "../../epoxy-client/src/errors.ts";
+import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
 import { EntryDecoder } from "../../input/entries.ts";
 import type { Entry, EntryFormat } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
@@ -72,12 +73,13 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
       total += entries.length;
       progress?.say(`${total} keys checked`);
     }
+    const read = createImportReader(client, { prefix: keyOf(options.prefix ?? "", options), keyCount: total });
     await writeEntries(toWrite(), {
       ...encoding,
       ifAbsent,
       commandsMax: fixedLimits.commandsMax,
       requestsMax: REQUESTS_MAX,
-      read: (keys) => retrying(() => Promise.all(keys.map((key) => client.get(key))), counts.written > 0),
+      read: (keys) => retrying(() => read(keys), counts.written > 0),
       propose: async (commands) => (await retrying(() => client.propose(commands), counts.written > 0)).results,
       onProgress(latest) {
         counts = latest;

@@ -106,3 +106,11 @@ test("a prefix that runs into a name is used as it is, with a warning", async (t
   ])
     assert.equal((await run([{ key, value: "v" }], "--prefix", prefix)).stderr, "", prefix);
 });
+
+test("a large import into an empty prefix reads no key on its own", async (t) => {
+  const { client, run, afterNextRead } = await served(t);
+  await client.put("other/k", "v");
+  afterNextRead(async () => assert.fail("a key was read"));
+  const entries = Array.from({ length: 300 }, (_, i) => ({ key: `${i}`, value: "v" }));
+  assert.deepEqual(await run(entries, "--prefix", "new/"), { code: 0, stdout: "300 keys written\n", stderr: "" });
+});

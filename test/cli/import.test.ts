@@ -155,9 +155,9 @@ test("etcdctl's plain output is refused with the command that exports JSON", asy
 });
 
 test("--if-absent writes a repeated key once, on the condition that it is absent", async () => {
-  const absent = { status: 404, body: { error: { code: "notFound", message: "there is no such key", version: 0 } } };
+  const empty = { status: 200, body: { entries: [], cursor: null } };
   let proposals = 0;
-  const respond = (seen: Seen) => (seen.method === "GET" ? absent : done(seen, ++proposals > 1));
+  const respond = (seen: Seen) => (seen.method === "GET" ? empty : done(seen, ++proposals > 1));
   const { stdout, stderr, sent } = await importing(many, respond, "--if-absent", "--json");
   const { written, kept, leased } = JSON.parse(stdout) as Record<string, number>;
   assert.deepEqual([Number(written) + Number(kept), leased], [4_000, 0]);

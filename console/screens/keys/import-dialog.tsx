@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
+import { createImportReader } from "../../../epoxy-client/src/import-reads.ts";
 import { entryFormats } from "../../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, writeEntries } from "../../../input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
@@ -52,7 +53,7 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       // A browser has few connections, and the page needs some itself.
       requestsMax: 1,
       toShortWire: (bytes) => toShortWire(fromWire(bytes)),
-      read: (keys) => Promise.all(keys.map((key) => client.get(key, { signal: closed }))),
+      read: createImportReader(client, { prefix, keyCount: entries.length, signal: closed }),
       propose: async (commands) => (await client.propose(commands, { signal: closed })).results,
       onProgress: (counts) => setDone(counts.written + counts.kept),
     });
