@@ -26,7 +26,7 @@ test("get and list take a bound in seconds, and --json says how they were served
   assert.equal((await at("list", "a/", "--count-only", "--max-age", "0.5")).stdout, "1\n");
   assert.equal((await at("get", "absent", "--max-age", "1")).code, 3);
   for (const command of ["get", "list"]) {
-    for (const wrong of [["3601"], ["1s"], [""], ["1", "--read", "local"]]) {
+    for (const wrong of [["3601"], ["2h"], [""], ["1", "--read", "local"]]) {
       const { code, stderr } = await at(command, "a/1", "--max-age", ...wrong);
       assert.deepEqual([code, stderr.includes("--max-age")], [2, true], stderr);
     }
