@@ -44,7 +44,8 @@ test("export writes a line for each key of every page, without control character
   const stub = await startStub(pages);
   t.after(() => stub.close());
   const { code, stdout, stderr } = await runCli(["export", "--api", stub.url]);
-  assert.deepEqual([code, stderr], [0, "4 keys\n"]);
+  assert.equal(code, 0);
+  assert.match(stderr, /^4 keys\n1 keys have a TTL or a lease.*\n$/);
   const written = stdout.trimEnd().split("\n");
   assert.deepEqual(
     written.map((line) => JSON.parse(line)),
