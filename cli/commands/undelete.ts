@@ -1,14 +1,16 @@
 /** `epoxy undelete` and `epoxy list --deleted`. */
 import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore, type Selection } from "../../epoxy-client/src/undelete.ts";
+import { type DeletedKey, type DeletedPage, findDeleted, obstacles, type Selection } from "../../epoxy-client/src/undelete.ts";
+import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/undelete-all.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
-import { createJsonList } from "../json-list.ts";
+import { createJsonList, type JsonList } from "../json-list.ts";
 import { drained, json, line, note, quote, showKey, showStored, table } from "../output.ts";
 import { timeOf } from "../time-option.ts";
 import { createWaitLine } from "../wait-line.ts";
 import { limitOf } from "./list.ts";
+import { openFileSpool } from "./undelete-spool.ts";
 
 type Options = { readonly [Name in "prefix" | "base64" | "keysOnly" | "countOnly"]?: boolean } & {
   readonly since?: string;
@@ -21,18 +23,8 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
   if (text === "") throw new UsageError("give the first characters of the keys to restore, at least one");
   const selection = selectionOf(options, text, { isPrefix: options.prefix === true, read: "linearizable" });
   const output = isJson ? createJsonList("skipped") : null;
-  let [restored, skipped] = [0, 0];
-  const end = await search(context, selection, async (keys) => {
-    const left = await restore(client, keys);
-    restored += keys.length - left.length;
-    skipped += left.length;
-    if (output !== null) return output.add(left.map(({ key, obstacle }) => ({ key, reason: obstacle })));
-    for (const { key, obstacle } of left) note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
-    return undefined;
-  }).catch((error: unknown) => {
-    if (restored > 0) note(`At least ${restored} keys were restored. Run the command again to continue.`);
-    throw error;
-  });
+  const { restored, skipped, reachMs, unnamed, unselected } = await restoreAll(context, selection, output);
+  const end = { reachMs, unnamed };
   if (output !== null) output.end({ restored, ...end });
   else if (selection.isPrefix || restored > 0) line(`${restored} keys restored`);
   if (restored + skipped === 0 && !selection.isPrefix) {
@@ -43,9 +35,39 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
     const why = (await client.get(selection.name)) === null ? missing : "it exists";
     throw new CommandError(`${quote(selection.name)} is not restored: ${why}`, exit.conditionNotMet);
   }
+  if (unselected !== null)
+    note(
+      `The interrupted undelete has ${unselected.count} more keys, which were deleted earlier. Restore them with --since ${isoOf(unselected.oldestMs)}, or delete its folder.`,
+    );
   if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
   return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;
 });
+
+async function restoreAll({ client, options }: Context<Options>, selection: Selection, output: JsonList | null): Promise<UndeleteReport> {
+  const progress = io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const say = (text: string): void => {
+    progress?.clear();
+    note(text);
+  };
+  let restored = 0;
+  const onProgress = async ({ found, searchedToMs, ...report }: UndeleteReport, skipped: readonly DeletedKey[]): Promise<void> => {
+    restored = report.restored;
+    progress?.clear();
+    if (output !== null) await output.add(skipped.map(({ key, obstacle }) => ({ key, reason: obstacle })));
+    else for (const { key, obstacle } of skipped) note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
+    if (restored > 0) progress?.say(`${restored} keys restored`);
+    else if (searchedToMs !== null) progress?.say(`${found} keys found in the changes since ${isoOf(searchedToMs)}`);
+  };
+  try {
+    return await undeleteAll({ client, selection, openSpool: (name) => openFileSpool(name, say), onProgress });
+  } catch (error) {
+    if (restored > 0) say(`At least ${restored} keys were restored. Run the command again to continue.`);
+    throw error;
+  } finally {
+    progress?.clear();
+    progress?.done();
+  }
+}
 
 export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   const { options, json: isJson } = context;
@@ -70,6 +92,10 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
 
 function selectionOf(options: Options, text: string, rest: Pick<Selection, "isPrefix" | "read">): Selection {
   const sinceMs = options.since === undefined ? undefined : timeOf("--since", options.since, Date.now());
+  if (sinceMs !== undefined && sinceMs > Date.now())
+    note(
+      `--since is ${isoOf(sinceMs)}, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.`,
+    );
   return { name: toWire(keyOf(text, options)), sinceMs, ...rest };
 }
 

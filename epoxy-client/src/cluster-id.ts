@@ -17,6 +17,11 @@ export type OwnCluster = {
 const name = "epoxy-cluster";
 export const otherClusterCode = "otherCluster";
 
+/** Servers of older builds name no cluster. */
+export function clusterIdOf({ headers }: Pick<EndpointResponse, "headers">): string | undefined {
+  return headers[name];
+}
+
 export function createOwnCluster(): OwnCluster {
   let own: string | undefined;
   return {

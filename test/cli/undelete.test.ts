@@ -13,6 +13,7 @@ const tokens = [
   { scope: "read", token: new Secret("reader"), prefix: "app/" },
 ];
 const TIME = /\d{4}-[\d-]+T[\d:.]+Z/g;
+const FUTURE = "--since is TIME, which is in the future. A time without a zone is local: add Z for UTC, or give a duration such as 15m.\n";
 const REACH = "This datacenter's change stream reaches back to TIME.\n";
 
 async function served(t) {
@@ -35,7 +36,7 @@ test("list --deleted shows each key's time, state and value, the newest first, a
   assert.deepEqual(await run("list app/ --deleted", "reader"), [0, rows, REACH]);
   assert.deepEqual(await run("list app/ --deleted --keys-only --limit 2"), [0, "app/b\napp/a\n", REACH]);
   assert.deepEqual(await run("list app/ --deleted --count-only"), [0, "3\n", ""]);
-  assert.deepEqual(await run("list app/ --deleted --since 2999-01-01"), [0, "", REACH]);
+  assert.deepEqual(await run("list app/ --deleted --since 2999-01-01"), [0, "", FUTURE + REACH]);
   const { deleted, reachMs } = JSON.parse((await run("list app/ --deleted --json"))[1]);
   assert.deepEqual(deleted[0], { key: "app/b", version: 2, atMs: deleted[0].atMs, value: "was app/b", reason: null });
   assert.ok(deleted.length === 3 && reachMs <= deleted[2].atMs);
@@ -45,7 +46,7 @@ test("undelete restores a key or a prefix, and names what it did not restore", a
   const { client, run } = await served(t);
   assert.deepEqual(await run("undelete app/a"), [0, "1 keys restored\n", ""]);
   assert.match((await run("undelete app/a")).join(), /^3,,epoxy: "app\/a" is not restored: it exists/);
-  assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [0, "0 keys restored\n", REACH]);
+  assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [0, "0 keys restored\n", FUTURE + REACH]);
   assert.deepEqual(await run("undelete app/ --prefix"), [3, "1 keys restored\n", `not restored: app/leased had a lease\n${REACH}`]);
   const { skipped, restored } = JSON.parse((await run("undelete app/ --prefix --json"))[1]);
   assert.deepEqual([skipped, restored], [[{ key: "app/leased", reason: "lease" }], 0]);
