@@ -1,15 +1,8 @@
 /** `epoxy cp` and `epoxy mv`. */
 import { toWire } from "../../epoxy-client/src/bytes.ts";
-import {
-  applyMove,
-  isRefused,
-  MoveConflict,
-  type MoveReport,
-  previewMove,
-  skippedCount,
-  slashWarning,
-} from "../../epoxy-client/src/move.ts";
+import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
 import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/move-plan.ts";
+import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/move-warnings.ts";
 import { InputError } from "../../input/input-error.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
@@ -22,6 +15,7 @@ type Options = { readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased
 const ADVICE: Partial<Record<SkipReason, string>> = {
   leased: " If none of them is a lock or a leader's key, give --leased.",
   exists: " Give --overwrite to replace such destinations, or --if-absent to keep them.",
+  leaseEnded: " To include such a key, write it again with a new TTL.",
   contended: " Run the command again.",
 };
 
@@ -39,10 +33,8 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
     includesLeased: options.leased === true,
   };
   const verb = isCopy ? "copied" : "moved";
-  let leased = 0;
   const preview = await withProgress(context, (say) =>
     previewMove({ client, move }, async (report, steps) => {
-      leased += steps.filter(({ source, outcome }) => source.lease !== undefined && !isSkipped(outcome)).length;
       if (options.dryRun) await printSteps(context, steps);
       else if (!report.isAtomic) say(`${totalOf(report)} keys checked`);
     }),
@@ -50,27 +42,31 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
     throw error instanceof InputError ? new UsageError(`${error.message}. Nothing was changed.`) : error;
   });
   if (isRefused(move, preview)) {
-    if (context.json) json({ ...preview, done: 0, overwritten: 0, same: 0 });
+    if (context.json) json({ ...preview, done: 0, overwritten: 0, same: 0, warnings: undefined });
     noteSkipped(preview, move, options);
     throw new CommandError(`no key ${options.dryRun ? "would be" : "was"} ${verb}, because a destination exists`, exit.conditionNotMet);
   }
-  const warning = slashWarning(move);
-  if (warning !== null && preview.done > 0) note(warning);
-  if (isCopy && leased > 0) note(`${leased} keys have the lease of their source, so the copies are deleted when it expires.`);
+  if (preview.done > 0) await noteNames(context, move, verb);
+  noteWarnings(preview, options);
   if (!preview.isAtomic)
     note(`${totalOf(preview)} keys do not fit into one transaction. They are ${verb} page by page, which is not atomic.`);
   const report = options.dryRun ? preview : await apply(context, move, preview, verb);
   const { done, overwritten, same, added } = report;
+  // Concurrent writes may have changed the keys since the preview.
+  if (JSON.stringify(report.warnings) !== JSON.stringify(preview.warnings)) noteWarnings(report, options);
+  if (context.json) json(report);
   if (totalOf(report) === 0 && !move.isPrefix)
     throw new CommandError(`${absence(keyOf(source, options))}. For a folder, give --prefix`, exit.conditionNotMet);
   const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${same} were there already` : ""}`;
-  if (context.json) json(report);
-  else line(`${done} keys ${options.dryRun ? "would be " : ""}${verb}${details}`);
-  if (totalOf(report) === 0) note("No key has this prefix.");
+  if (!context.json) line(`${done} keys ${options.dryRun ? "would be " : ""}${verb}${details}`);
+  if (totalOf(report) === 0)
+    note(`No key has this prefix. ${/[*?]/.test(source) ? "A prefix has no wildcards: leave out * and ?." : "Check it with epoxy list."}`);
   noteSkipped(report, move, options);
   if (added > 0) note(`${added} keys were written below the source meanwhile, and are still there. Run the command again.`);
   const skippedOnRequest = move.ifExists === "skip" ? (report.skipped.exists?.count ?? 0) : 0;
-  return skippedCount(report) + added > skippedOnRequest ? exit.conditionNotMet : exit.done;
+  // Scripts rely on a dry run not failing for the state of a lease.
+  const onlyWarned = options.dryRun ? (report.skipped.leaseEnded?.count ?? 0) : 0;
+  return skippedCount(report) + added > skippedOnRequest + onlyWarned ? exit.conditionNotMet : exit.done;
 }
 
 async function apply(context: Context<Options>, move: Move, preview: MoveReport, verb: string): Promise<MoveReport> {
@@ -101,6 +97,20 @@ async function printSteps({ options, json: isJson }: Context<Options>, steps: re
     else line([action, showKey(source.key, options), showKey(to, options)].join("\t"));
   }
   await drained();
+}
+
+async function noteNames({ client }: Context<Options>, move: Move, verb: string): Promise<void> {
+  const warning = slashWarning(move);
+  if (warning !== null) note(warning);
+  if (await leavesContents({ client, move }))
+    note(`Only the key with the folder's name is ${verb}. For the keys in the folder, give --prefix.`);
+}
+
+function noteWarnings({ warnings = {} }: MoveReport, options: Options): void {
+  for (const [warning, { count, from, to }] of Object.entries(warnings)) {
+    note(`${count} keys with a warning: ${keyWarnings[warning as KeyWarning]}.`);
+    note(`  ${showKey(from, options)} to ${showKey(to, options)}${count > 1 ? `, and ${count - 1} more` : ""}`);
+  }
 }
 
 function noteSkipped({ skipped }: MoveReport, { ifExists }: Move, options: Options): void {

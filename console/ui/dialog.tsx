@@ -24,14 +24,28 @@ export function Dialog({ title, onClose, onStop, onSubmit, actions, closeLabel =
     dialog?.showModal();
     return () => dialog?.close();
   }, []);
+  // A field loses the focus while it is disabled. It gets it back afterwards, so that Enter submits the next step.
+  const submitter = useRef<Element | null>(null);
+  const wasDisabled = useRef(false);
+  useLayoutEffect(() => {
+    if (!(submitter.current instanceof HTMLInputElement)) return;
+    const hasLostFocus = document.activeElement === document.body || document.activeElement === element.current;
+    if (wasDisabled.current && hasLostFocus) submitter.current.focus();
+    wasDisabled.current = submitter.current.matches(":disabled");
+  });
+  // Holding Enter must not confirm a step that the user has not seen.
+  const ignoreRepeat = (event: KeyboardEvent): void => {
+    if (event.repeat && event.key === "Enter" && event.target === submitter.current) event.preventDefault();
+  };
   const close = onStop || onClose;
   const submit = (event: Event): void => {
     event.preventDefault();
+    submitter.current = document.activeElement;
     onSubmit?.();
   };
   return (
     <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={close}>
-      <form onSubmit={submit}>
+      <form onSubmit={submit} onKeyDown={ignoreRepeat}>
         <h2 id={titleId}>{title}</h2>
         {children}
         <div class="actions">

@@ -2,8 +2,9 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, isRefused, type MoveReport, previewMove, skippedCount, slashWarning } from "../../epoxy-client/src/move.ts";
+import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
 import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/move-plan.ts";
+import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/move-warnings.ts";
 import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, plural } from "../core/format.ts";
 import { hrefOf } from "../core/router.ts";
@@ -15,6 +16,8 @@ import { ErrorNotice, Notice } from "./notice.tsx";
 
 type Props = { readonly from: WireBytes; readonly isPrefix: boolean; onClose(): void; onDone(message: ComponentChildren): void };
 type Fields = Pick<Move, "isCopy" | "ifExists" | "includesLeased"> & { readonly to: string };
+
+type Previewed = MoveReport & { readonly leavesContents: boolean };
 
 const IF_EXISTS = { refuse: "Change nothing", skip: "Skip that key", overwrite: "Overwrite it" };
 
@@ -29,7 +32,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
     ifExists: "refuse",
     includesLeased: false,
   });
-  const [preview, setPreview] = useState<MoveReport | null>(null);
+  const [preview, setPreview] = useState<Previewed | null>(null);
   const [result, setResult] = useState<MoveReport | null>(null);
   const [keysSeen, setKeysSeen] = useState(0);
   const { isBusy, error, run } = useAction();
@@ -48,8 +51,9 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const proceed = async (): Promise<void> => {
     setKeysSeen(0);
     if (!may("write", move.to)) throw new Error("this token may not write the destination");
-    if (preview === null) return setPreview(await previewMove({ client, move, signal }, onPage));
-    const report = await applyMove({ client, move, signal }, preview, onPage);
+    const mover = { client, move, signal };
+    if (preview === null) return setPreview({ ...(await previewMove(mover, onPage)), leavesContents: await leavesContents(mover) });
+    const report = await applyMove(mover, preview, onPage);
     if (skippedCount(report) + report.added === 0) onDone(summaryOf(report));
     else setResult(report);
   };
@@ -68,7 +72,7 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
   const isWriting = isBusy && preview !== null;
   const canProceed = preview === null || (preview.done > 0 && !isRefused(move, preview));
   const submit = (
-    <button type="submit" class="primary" disabled={isBusy || !canProceed}>
+    <button type="submit" class="primary" aria-busy={isBusy} disabled={isWriting || !canProceed}>
       {preview === null ? "Preview" : `${verb} ${plural(preview.done, "key")}`}
     </button>
   );
@@ -141,7 +145,7 @@ function MoveFields({ fields: { to }, mayMove, isDisabled, onChange }: FieldsPro
   );
 }
 
-function Preview({ move, report }: { readonly move: Move; readonly report: MoveReport }): JSX.Element {
+function Preview({ move, report }: { readonly move: Move; readonly report: Previewed }): JSX.Element {
   const { done, overwritten, isAtomic } = report;
   const verb = move.isCopy ? "copied" : "moved";
   const how = isAtomic ? "in one transaction." : "page by page. This is not atomic.";
@@ -152,6 +156,23 @@ function Preview({ move, report }: { readonly move: Move; readonly report: MoveR
         {isPossible ? `${plural(done, "key")} will be ${verb} ${how}` : `No key can be ${verb}.`}
         {overwritten > 0 && <strong> {plural(overwritten, "existing key")} will be overwritten.</strong>}
       </Notice>
+      {done + skippedCount(report) === 0 && (
+        <Notice tone="warning">{move.isPrefix ? "No key has this prefix. A prefix has no wildcards." : "The key is absent."}</Notice>
+      )}
+      {report.leavesContents && (
+        <Notice tone="warning">
+          Only the key with the folder's name is {verb}. For the keys in the folder, open the folder and start there.
+        </Notice>
+      )}
+      {Object.entries(report.warnings ?? {}).map(([warning, { count, from, to }]) => (
+        <Notice key={warning} tone="warning">
+          {plural(count, "key")} with a warning: {keyWarnings[warning as KeyWarning]}.
+          <p>
+            <span class="bytes">{labelOf(from, 100)}</span> to <span class="bytes">{labelOf(to, 100)}</span>
+            {count > 1 && `, and ${formatCount(count - 1)} more`}
+          </p>
+        </Notice>
+      ))}
       <Skipped report={report} />
     </>
   );

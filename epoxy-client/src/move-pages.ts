@@ -2,15 +2,16 @@
 import { concat, hexOf, utf8Length } from "../../input/bytes.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { InputError } from "../../input/input-error.ts";
-import { fromWire, toWire, type WireBytes } from "./bytes.ts";
+import { fromWire, queryOf, toWire, type WireBytes } from "./bytes.ts";
 import type { Client } from "./client.ts";
+import { clusterIdOf } from "./cluster-id.ts";
 import { NothingHappened } from "./errors.ts";
 import { keyBytesMax } from "./lock-keys.ts";
-import { type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
+import { isSkipped, type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
 import type { KeyResponse } from "./types.ts";
 
 export type Mover = {
-  readonly client: Pick<Client, "get" | "listAll" | "count" | "propose">;
+  readonly client: Pick<Client, "get" | "listAll" | "count" | "propose" | "raw">;
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
 };
@@ -23,6 +24,8 @@ export const pageKeysMax = 256;
 const pageBytesMax = 3.5 * 1024 * 1024;
 /** The reads in flight. Each may return 1 MiB. */
 const readsMax = 64;
+/** A lease id starts with this many digits of the id of the cluster that granted it (spec/LEASES.md step 2). */
+const clusterDigits = 8;
 
 /** @throws InputError if a destination is too long */
 export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
@@ -54,17 +57,32 @@ export async function createPlanner(mover: Mover): Promise<(pairs: readonly Pair
   const { client, move, signal } = mover;
   const locked = await consulLocksOf(mover);
   const isLocked = (key: WireBytes) => locked.size > 0 && locked.has(hexOf(fromWire(key)));
+  const needsRestoredLease = createLeaseCheck(mover);
   const plan = async ({ source: listed, to }: Pair, rereads: boolean): Promise<Step[]> => {
     const [source, destination] = await Promise.all([rereads ? client.get(listed.key, { signal }) : listed, client.get(to, { signal })]);
     if (source === null) return [];
     const step = planStep(move, { source, to }, destination);
-    return [isLocked(source.key) || isLocked(to) ? { ...step, outcome: "lock" } : step];
+    if (isLocked(source.key) || isLocked(to)) return [{ ...step, outcome: "lock" }];
+    return [(await needsRestoredLease(step)) ? { ...step, outcome: "leaseEnded" } : step];
   };
   return async (pairs, rereads) => {
     const steps: Step[] = [];
     for (let at = 0; at < pairs.length; at += readsMax)
       steps.push(...(await Promise.all(pairs.slice(at, at + readsMax).map((pair) => plan(pair, rereads)))).flat());
     return steps;
+  };
+}
+
+/**
+ * A lease from before a restore takes no new key (spec/LEASES.md step 15), and would fail the transaction of a whole folder. The cluster's
+ * id is requested once, on a route that every token for the source may use.
+ */
+function createLeaseCheck({ client, signal }: Mover): (step: Step) => Promise<boolean> {
+  let clusterId: Promise<string | undefined> | undefined;
+  return async ({ source: { key, lease }, outcome, destinationLease }) => {
+    if (lease === undefined || lease === destinationLease || isSkipped(outcome)) return false;
+    clusterId ??= client.raw(`/v1/kv?${queryOf({ prefix: key, keysOnly: "true", limit: "1" })}`, { signal }).then(clusterIdOf);
+    return (await clusterId)?.startsWith(lease.slice(0, clusterDigits)) === false;
   };
 }
 

@@ -32,14 +32,19 @@ export type Outcome = "create" | "overwrite" | "same" | SkipReason;
 
 export type Pair = { readonly source: KeyResponse; readonly to: WireBytes };
 /** `version` is that of the destination, or null if it is absent. */
-export type Step = Pair & { readonly outcome: Outcome; readonly version: number | null };
+export type Step = Pair & { readonly outcome: Outcome; readonly version: number | null; readonly destinationLease?: string | undefined };
 
 export function isSkipped(outcome: Outcome): outcome is SkipReason {
   return outcome in skipReasons;
 }
 
 export function planStep(move: Move, pair: Pair, destination: KeyResponse | null): Step {
-  return { ...pair, outcome: outcomeOf(move, pair, destination), version: destination?.version ?? null };
+  return {
+    ...pair,
+    outcome: outcomeOf(move, pair, destination),
+    version: destination?.version ?? null,
+    destinationLease: destination?.lease,
+  };
 }
 
 function outcomeOf(move: Move, { source, to }: Pair, destination: KeyResponse | null): Outcome {

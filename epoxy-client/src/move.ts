@@ -8,7 +8,8 @@ import { areSame, fromWire, type WireBytes } from "./bytes.ts";
 import { NothingHappened } from "./errors.ts";
 import { keyBytesMax } from "./lock-keys.ts";
 import { createPlanner, type Mover, type Page, pagesOf } from "./move-pages.ts";
-import { isSkipped, type Move, type Outcome, type Pair, type SkipReason, type Step, txnOf } from "./move-plan.ts";
+import { isSkipped, type Move, type Pair, type SkipReason, type Step, txnOf } from "./move-plan.ts";
+import { type KeyWarning, warningsOf } from "./move-warnings.ts";
 
 export type MoveReport = {
   /** The keys that are at their destination, with those that replaced another value and those that were there before. */
@@ -17,6 +18,8 @@ export type MoveReport = {
   same: number;
   /** The number of keys that are skipped for each reason, and the first of them. */
   readonly skipped: { [Reason in SkipReason]?: { count: number; readonly keys: WireBytes[] } };
+  /** The number of keys with each warning, and the first of them. Absent if there is no warning. */
+  warnings?: { [Warning in KeyWarning]?: { count: number; readonly from: WireBytes; readonly to: WireBytes } };
   /** The keys that were written below the source's prefix after the move had passed them. */
   added: number;
   /** Whether it is one transaction. */
@@ -43,14 +46,6 @@ export async function previewMove(mover: Mover, onPage?: OnPage): Promise<MoveRe
 /** Whether the move is refused as a whole, because it would have to overwrite a key. */
 export function isRefused(move: Move, preview: MoveReport): boolean {
   return move.ifExists === "refuse" && preview.skipped.exists !== undefined;
-}
-
-/** A prefix is only text, which users of `cp` do not expect. Null if both names agree. */
-export function slashWarning({ from, to }: Move): string | null {
-  const isFolder = (name: WireBytes) => fromWire(name).at(-1) === "/".charCodeAt(0);
-  return isFolder(from) === isFolder(to)
-    ? null
-    : "Only one of the two ends with a slash. The destination is taken as it is, and no slash or name is added.";
 }
 
 export function skippedCount({ skipped }: MoveReport): number {
@@ -86,23 +81,29 @@ async function reportOn(mover: Mover, stepsOf: (page: Page) => Promise<readonly 
   const report: MoveReport = { done: 0, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true };
   for await (const page of pagesOf(mover)) {
     const steps = await stepsOf(page);
-    for (const { source, outcome } of steps) count(report, source.key, outcome);
+    for (const step of steps) count(report, mover.move, step);
     report.isAtomic = page.isWhole;
     await onPage?.(report, steps);
   }
   return report;
 }
 
-function count(report: MoveReport, key: WireBytes, outcome: Outcome): void {
+function count(report: MoveReport, move: Move, step: Step): void {
+  const { source, to, outcome } = step;
   if (isSkipped(outcome)) {
     const group = report.skipped[outcome] ?? { count: 0, keys: [] };
-    if (group.count++ < namedKeysMax) group.keys.push(key);
+    if (group.count++ < namedKeysMax) group.keys.push(source.key);
     report.skipped[outcome] = group;
     return;
   }
   report.done++;
   if (outcome === "overwrite") report.overwritten++;
   if (outcome === "same") report.same++;
+  for (const warning of warningsOf(move, step)) {
+    report.warnings ??= {};
+    report.warnings[warning] ??= { count: 0, from: source.key, to };
+    report.warnings[warning].count++;
+  }
 }
 
 /**

@@ -34,7 +34,7 @@ test("cp and mv take one key, and say what is in the way", async (t) => {
   assert.match(`${await run("mv a c")}`, /^3,,.*"a" is absent. For a folder, give --prefix/);
   assert.match(`${await run("mv a ab --prefix")}`, /^2,,.*the prefixes overlap/);
   assert.match(`${await run("mv -r a c")}`, /^2,,.*Use --prefix for a folder/s);
-  assert.deepEqual(await run("mv x/ y/ --prefix"), [0, "0 keys moved\n", "No key has this prefix.\n"]);
+  assert.deepEqual(await run("mv x/ y/ --prefix"), [0, "0 keys moved\n", "No key has this prefix. Check it with epoxy list.\n"]);
   assert.deepEqual(await names(), ["ab", "b", "other"]);
 });
 
@@ -119,7 +119,45 @@ test("import --prefix overwrites only when it is asked to", async (t) => {
 test("a copy warns of a missing slash and of a shared lease, and a refused one still prints JSON", async (t) => {
   const { client, run } = await served(t, "a/1", "b/1");
   await client.put("a/2", "v", { ttlMs: 3_600_000 });
-  assert.match((await run("cp a/ c --prefix"))[2], /only one of the two ends with a slash.*\n1 keys have the lease of their source/is);
+  assert.match(
+    (await run("cp a/ c --prefix"))[2],
+    /only one of the two ends with a slash.*\n1 keys with a warning: the destination gets the lease of its source/is,
+  );
   const [code, stdout] = await run("cp a/2 b/1 --json");
   assert.deepEqual([code, JSON.parse(stdout).done, JSON.parse(stdout).skipped], [3, 0, { exists: { count: 1, keys: ["a/2"] } }]);
+});
+
+test("a likely mistake in a name gets a warning with the remedy, and the command does as it was told", async (t) => {
+  const { run, names } = await served(t, "empty/", "old/", "old/a", "a/host", "inst/9/a", "inst/99/a", "user:1");
+  for (const [line, expected] of [
+    ["mv old/ new/", /^0,1 keys moved\n,Only the key with the folder's name is moved.* give --prefix/],
+    ["mv empty/ void/", /^0,1 keys moved\n,$/],
+    ["mv a/host archive/ --overwrite", /^0,1 keys moved\n,.*add its name to the destination/],
+    ["mv inst/9 nine --prefix", /^0,2 keys moved\n,1 keys .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/],
+    ["mv user: person: --prefix", /^0,1 keys moved\n,$/],
+    ["cp old/* prod/ --prefix", /^0,0 keys copied\n,No key has this prefix. A prefix has no wildcards/],
+  ] as const)
+    assert.match(`${await run(line)}`, expected);
+  assert.deepEqual(await names(), ["archive/", "new/", "nine/a", "nine9/a", "old/a", "person:1", "void/"]);
+});
+
+test("a copy, a move and their dry runs count the destinations that gain, lose or change a TTL", async (t) => {
+  const { client, run } = await served(t, "b/gains", "a/loses");
+  for (const key of ["a/gains", "b/loses", "a/other", "b/other"]) await client.put(key, "v", { ttlMs: 3_600_000 });
+  const one = (name: string) => ({ count: 1, from: `a/${name}`, to: `b/${name}` });
+  for (const command of ["cp --dry-run", "mv --dry-run", "mv"]) {
+    const [code, stdout, stderr] = await run(`${command} a/ b/ --prefix --overwrite --json`);
+    const { warnings } = JSON.parse(stdout.trim().split("\n").at(-1));
+    assert.deepEqual([code, warnings], [0, { gainsTtl: one("gains"), losesTtl: one("loses"), sharesTtl: one("other") }]);
+    assert.match(stderr, /^1 keys .*a permanent destination gets the TTL.*\n {2}a\/gains to b\/gains\n1 keys .*never expires/);
+  }
+});
+
+test("--json prints one document for an absent key", async (t) => {
+  const { run } = await served(t);
+  for (const command of ["mv", "cp"]) {
+    const [code, stdout, stderr] = await run(`${command} a b --json`);
+    assert.deepEqual([code, JSON.parse(stdout).done], [3, 0]);
+    assert.match(stderr, /"a" is absent/);
+  }
 });

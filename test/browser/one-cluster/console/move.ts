@@ -52,6 +52,28 @@ describe("the console's copies and moves", { skip: noBrowser }, () => {
     assert.equal(await client.get("moving/session"), null);
   });
 
+  test("Enter shows the preview with its warnings, and a second Enter moves", async (t) => {
+    const client = clientAt(t, cluster.api(1).url);
+    await putAll(client, ["moving/prod/gains", "moving/stg/loses", "moving/stg2/a", "moving/stg/"]);
+    for (const key of ["moving/stg/gains", "moving/prod/loses"]) await client.put(key, "v", { ttlMs: 3_600_000 });
+    const entry = await openConsole(t, cluster.api(1).url, "#/key?key=moving/stg/");
+    await entry.press("Copy or move");
+    await entry.fill("Destination", "moving/prod/");
+    await entry.confirm("Preview", "Only the key with the folder's name is moved.");
+    const leases = await Promise.all(["moving/stg/gains", "moving/prod/loses"].map(async (key) => (await client.get(key)).lease));
+    const shown = await openConsole(t, cluster.api(1).url, "#/keys?prefix=moving/stg");
+    await shown.press("Copy or move");
+    await shown.fill("If a destination exists", "overwrite", "combobox");
+    await shown.fill("Destination", "moving/prod");
+    await shown.page.keyboard.press("Enter");
+    for (const text of ["a permanent destination gets the TTL", "the destination loses its TTL", "the prefix ends within a name"])
+      await shown.sees(`1 key with a warning: ${text}`, "dialog");
+    await shown.checkLooks("keys-move-warnings");
+    await shown.page.keyboard.press("Enter");
+    await shown.sees("Moved 4 keys to moving/prod.");
+    for (const lease of leases) await client.revokeLease(lease);
+  });
+
   test("a token copies and imports only into its own prefix", async (t) => {
     const token = new Secret("a-token-for-two-prefixes");
     const tokens = [
