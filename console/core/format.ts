@@ -31,15 +31,26 @@ export function formatTime(wallMs: number): string {
   return [date.getHours(), date.getMinutes(), date.getSeconds()].map(twoDigits).join(":");
 }
 
-/** "2026-03-01 14:05:09", in the browser's time zone. */
+/** "2026-03-01 14:05:09 +01:00", in the browser's time zone. `parseTime` accepts this form. */
 export function formatDateTime(wallMs: number): string {
-  const date = new Date(wallMs);
-  return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())} ${formatTime(wallMs)}`;
+  return `${formatDate(wallMs)} ${formatTime(wallMs)} ${formatZone(wallMs)}`;
 }
 
-/** "2026-03-01 14:00–15:00", for the hour that starts at `wallMs`. */
+/** "2026-03-01 14:00–15:00 +01:00", for the hour that starts at `wallMs`. */
 export function formatHour(wallMs: number): string {
-  return `${formatDateTime(wallMs).slice(0, -3)}–${formatTime(wallMs + 3_600_000).slice(0, -3)}`;
+  return `${formatDate(wallMs)} ${formatTime(wallMs).slice(0, -3)}–${formatTime(wallMs + 3_600_000).slice(0, -3)} ${formatZone(wallMs)}`;
+}
+
+/** "UTC" or "-08:00": the offset of the browser's time zone at that time. */
+export function formatZone(wallMs: number): string {
+  const behindMinutes = new Date(wallMs).getTimezoneOffset();
+  const minutes = Math.abs(behindMinutes);
+  return minutes === 0 ? "UTC" : `${behindMinutes > 0 ? "-" : "+"}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
+}
+
+function formatDate(wallMs: number): string {
+  const date = new Date(wallMs);
+  return `${date.getFullYear()}-${twoDigits(date.getMonth() + 1)}-${twoDigits(date.getDate())}`;
 }
 
 function twoDigits(number: number): string {

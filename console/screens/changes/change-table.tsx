@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { labelOf } from "../../core/bytes.ts";
-import { formatTime } from "../../core/format.ts";
+import { formatTime, formatZone } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { ConsulNote } from "../../ui/consul.tsx";
 import { KeyLink } from "../../ui/layout.tsx";
@@ -37,7 +37,7 @@ function TableRow({ row, onUndelete }: Undeleting & { readonly row: Row }): JSX.
   return useMemo(
     () => (
       <tr>
-        <td class="muted">{formatTime(row.atMs)}</td>
+        <td class="muted">{`${formatTime(row.atMs)} ${formatZone(row.atMs)}`}</td>
         <td>
           <Badge tone={row.kind === "gap" ? "warning" : row.kind === "put" ? "neutral" : "bad"}>{row.kind}</Badge>
         </td>

@@ -5,6 +5,7 @@ import type { WireBytes } from "../../../epoxy-client/src/client.ts";
 import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
 import { isLock } from "../../../epoxy-client/src/is-lock.ts";
 import { mayBeHeld } from "../../../epoxy-client/src/ttl.ts";
+import { parseDuration } from "../../../input/time.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
@@ -21,14 +22,10 @@ type Props = {
   onClose(): void;
 };
 
-const UNIT_MS = { seconds: 1_000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
-type Unit = keyof typeof UNIT_MS;
-
 export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
   const { client } = useSession();
   const [{ value, version, lease }] = useState(state);
-  const [amount, setAmount] = useState("1");
-  const [unit, setUnit] = useState<Unit>("hours");
+  const [duration, setDuration] = useState("1h");
   const { isBusy, error, run } = useAction();
   const withIdempotencyKey = useIdempotencyKey();
   const write = async (ttlMs: number | undefined): Promise<void> => {
@@ -49,32 +46,22 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
       </button>
     </>
   );
-  const submit = (): void => run(() => write(Math.round(Number(amount) * UNIT_MS[unit])));
+  const submit = (): void => run(async () => write(ttlOf(duration)));
   return (
     <Dialog title={`TTL of ${labelOf(name, 80)}`} onClose={onClose} onSubmit={submit} actions={actions}>
-      <div class="ttl-fields">
-        <label class="field">
-          Delete the key after
-          <input
-            type="number"
-            required
-            min={1}
-            max={fixedLimits.leaseTtlMsMax / UNIT_MS[unit]}
-            value={amount}
-            onInput={(event) => setAmount(event.currentTarget.value)}
-          />
-        </label>
-        <label class="field">
-          Unit
-          <select value={unit} onChange={(event) => setUnit(event.currentTarget.value as Unit)}>
-            {Object.keys(UNIT_MS).map((each) => (
-              <option key={each}>{each}</option>
-            ))}
-          </select>
-        </label>
-      </div>
+      <label class="field">
+        Delete the key after
+        <input
+          required
+          autocomplete="off"
+          autocapitalize="off"
+          value={duration}
+          onInput={(event) => setDuration(event.currentTarget.value)}
+        />
+      </label>
       <p class="muted">
-        The TTL counts from now, and is at most 7 days. The value is written again if the key still has version {version}.
+        Enter a duration such as 90s, 1.5h or 2 days. The TTL counts from now, and is at most 7 days. The value is written again if the key
+        still has version {version}.
       </p>
       {(mayBeHeld(lease) || isLock({ key: name, value, lease })) && (
         <Notice tone="warning">
@@ -89,4 +76,11 @@ export function TtlDialog({ name, state, onClose }: Props): JSX.Element {
       {error instanceof OutcomeUnknown && <p>A retry with the same TTL is safe: the change is applied at most once.</p>}
     </Dialog>
   );
+}
+
+/** A number without a unit is refused, since the wrong unit would delete the key early. */
+function ttlOf(text: string): number {
+  const ttlMs = parseDuration(text);
+  if (ttlMs !== null && ttlMs <= fixedLimits.leaseTtlMsMax) return Math.round(ttlMs);
+  throw new Error("the TTL must be a duration with a unit, such as 90s or 1.5h, of at most 7 days");
 }

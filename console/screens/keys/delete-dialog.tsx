@@ -55,6 +55,7 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
         All of them are deleted in every datacenter, including those in subfolders. The deletion is not atomic. They can be undeleted only
         for a while, so export them first to keep a copy.
       </p>
+      <p>Neither an undelete nor an import restores a key with a TTL or lease, and an export does not record its TTL. A backup does.</p>
       <label class="field">
         Type the prefix to confirm
         <input class="bytes" autocomplete="off" autocapitalize="off" value={typed} onInput={(e) => setTyped(e.currentTarget.value)} />

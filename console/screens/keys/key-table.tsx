@@ -9,6 +9,7 @@ import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { ConsulNote } from "../../ui/consul.tsx";
 import type { Place, Trail } from "./place.ts";
+import { useTimeLeft } from "./use-time-left.ts";
 
 export type ListingProps = { readonly place: Place; readonly trail: Trail };
 
@@ -17,9 +18,10 @@ const ICONS = { folder: "M1.5 3h5l1.5 2h6.5v8h-13z", key: "M3.5 1.5h6l3 3v10h-9z
 
 export function KeyTable({ prefix, rows }: { readonly prefix: WireBytes; readonly rows: readonly KeyRow[] }): JSX.Element {
   const folderLength = binaryOf(prefix).lastIndexOf("/") + 1;
+  const timeLeft = useTimeLeft(rows.flatMap((row) => (row.kind === "key" ? (row.lease ?? []) : [])));
   const body = useMemo(
-    () => rows.map((row) => <Row key={binaryOf(row.key)} row={row} folderLength={folderLength} />),
-    [rows, folderLength],
+    () => rows.map((row) => <Row key={binaryOf(row.key)} row={row} folderLength={folderLength} timeLeft={timeLeft} />),
+    [rows, folderLength, timeLeft],
   );
   return (
     <table class="key-table" aria-label="Keys">
@@ -28,7 +30,7 @@ export function KeyTable({ prefix, rows }: { readonly prefix: WireBytes; readonl
           <th>Name</th>
           <th class="number">Size</th>
           <th class="number">Version</th>
-          <th class="number">Lease</th>
+          <th class="number">TTL</th>
         </tr>
       </thead>
       <tbody>{body}</tbody>
@@ -36,7 +38,9 @@ export function KeyTable({ prefix, rows }: { readonly prefix: WireBytes; readonl
   );
 }
 
-function Row({ row, folderLength }: { readonly row: KeyRow; readonly folderLength: number }): JSX.Element {
+type RowProps = { readonly row: KeyRow; readonly folderLength: number; readonly timeLeft: ReturnType<typeof useTimeLeft> };
+
+function Row({ row, folderLength, timeLeft }: RowProps): JSX.Element {
   // A key may be named as its folder is. It then keeps its whole name.
   const name = fromBinary(binaryOf(row.key).slice(folderLength)) || row.key;
   const key = row.kind === "key" ? row : null;
@@ -53,13 +57,13 @@ function Row({ row, folderLength }: { readonly row: KeyRow; readonly folderLengt
       </td>
       <td class="number">{key && formatBytes(key.valueBytes)}</td>
       <td class="number">{key?.version}</td>
-      <td class="number">{key?.lease !== undefined && <Lease id={key.lease} />}</td>
+      <td class="number">{key?.lease !== undefined && <Lease id={key.lease} timeLeft={timeLeft?.get(key.lease) ?? "Loading…"} />}</td>
     </tr>
   );
 }
 
-function Lease({ id }: { readonly id: string }): JSX.Element {
-  const text = <code title={id}>{id.slice(0, 6)}…</code>;
+function Lease({ id, timeLeft }: { readonly id: string; readonly timeLeft: string }): JSX.Element {
+  const text = <span title={`Lease ${id}`}>{timeLeft}</span>;
   return useSession().may("read") ? <a href={hrefOf("leases", { lease: id })}>{text}</a> : text;
 }
 

@@ -7,7 +7,7 @@ import { useSession } from "../../core/session.ts";
 import { Breadcrumbs } from "../../ui/breadcrumbs.tsx";
 import { PageHeader } from "../../ui/layout.tsx";
 import { MoveDialog } from "../../ui/move-dialog.tsx";
-import { Notice } from "../../ui/notice.tsx";
+import { Notice, type Tone } from "../../ui/notice.tsx";
 import { TokenPrefixes, usePrefix } from "../../ui/token-prefixes.tsx";
 import { CreateDialog } from "./create-dialog.tsx";
 import { DeleteDialog } from "./delete-dialog.tsx";
@@ -70,9 +70,9 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
       {may("write", prefix) && button("create", "Create key", "primary")}
     </>
   );
-  const finish = (message: ComponentChildren): void => {
+  const finish = (message: ComponentChildren, tone: Tone = "good"): void => {
     setDialog(null);
-    setResult(message);
+    setResult(<Notice tone={tone}>{message}</Notice>);
     setActionsDone(actionsDone + 1);
   };
   const Listing = showsDeleted ? Deleted : place.search + place.contains === "" ? Folder : Search;
@@ -87,7 +87,7 @@ export function KeysScreen({ route }: { readonly route: Route }): JSX.Element {
       ) : (
         <PageHeader title="Keys" actions={actions} />
       )}
-      {result !== null && <Notice tone="good">{result}</Notice>}
+      {result}
       <div class="card">
         <div class="card-header">
           <Breadcrumbs prefix={prefix} isCurrent />

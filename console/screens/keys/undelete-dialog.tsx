@@ -1,40 +1,51 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { findDeleted, obstacles, restore } from "../../../epoxy-client/src/undelete.ts";
+import { useMemo, useState } from "preact/hooks";
+import { obstacles } from "../../../epoxy-client/src/undelete.ts";
+import { type UndeleteReport, undeleteAll } from "../../../epoxy-client/src/undelete-all.ts";
+import { parseTime } from "../../../input/time.ts";
 import { labelOf } from "../../core/bytes.ts";
-import { plural } from "../../core/format.ts";
+import { formatDateTime, plural } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useCloseSignal } from "../../core/use-close-signal.ts";
 import { Dialog } from "../../ui/dialog.tsx";
-import { ErrorNotice } from "../../ui/notice.tsx";
+import { ErrorNotice, Notice } from "../../ui/notice.tsx";
 import type { PrefixDialogProps } from "./prefix-dialog.ts";
+import { openBrowserSpool } from "./undelete-spool.ts";
+
+const FUTURE = "The time is in the future. A time without a zone is local: add Z for UTC, or enter a duration such as 15m.";
+const RESUME =
+  "Undelete this prefix again in this browser to continue. The browser keeps the remaining values of a large folder until then.";
 
 export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JSX.Element {
   const { client } = useSession();
   const signal = useCloseSignal();
   const [since, setSince] = useState("");
-  const [progress, setProgress] = useState(0);
+  const [{ found, restored }, setProgress] = useState({ found: 0, restored: 0 });
+  const [isInMemory, setInMemory] = useState(false);
   const { isBusy, error, run } = useAction();
+  // A duration counts from when it was typed, so a retry selects the same keys.
+  const sinceMs = useMemo(() => (since.trim() === "" ? undefined : parseTime(since, Date.now())), [since]);
+  const isFuture = (sinceMs ?? 0) > Date.now();
   const undelete = async (): Promise<void> => {
-    const sinceMs = since === "" ? undefined : new Date(since).getTime();
-    let [restored, skipped] = [0, 0];
-    for await (const { keys, unnamed } of findDeleted(client, { name: prefix, isPrefix: true, read: "linearizable", sinceMs, signal })) {
-      const left = await restore(client, keys, signal);
-      restored += keys.length - left.length;
-      skipped += left.length + unnamed;
-      setProgress(restored);
-    }
-    onDone(
-      `Restored ${plural(restored, "key")}.${skipped === 0 ? "" : ` Not restored: ${plural(skipped, "key")}. The list has the reasons.`}`,
-    );
+    if (sinceMs === null) throw new Error("the time is not valid: enter a duration such as 1h30m, or a time such as 2026-03-01 14:05");
+    const report = await undeleteAll({
+      client,
+      selection: { name: prefix, isPrefix: true, read: "linearizable", sinceMs, signal },
+      openSpool: (name) => openBrowserSpool(name, () => setInMemory(true)),
+      onProgress: (progress) => setProgress({ ...progress }),
+    });
+    const warnings = [...(isFuture ? [FUTURE] : []), ...warningsOf(report)];
+    const isComplete = report.restored > 0 && warnings.length === 0;
+    onDone([`Restored ${plural(report.restored, "key")}.`, ...warnings].join(" "), isComplete ? "good" : "warning");
   };
   const submit = (
     <button type="submit" class="primary" disabled={isBusy}>
       Undelete
     </button>
   );
-  const stop = (): void => onDone(`Stopped after at least ${plural(progress, "key")}. A request in flight may still restore more.`);
+  const stop = (): void =>
+    onDone(`Stopped after at least ${plural(restored, "key")}. A request in flight may still restore more. ${RESUME}`, "warning");
   return (
     <Dialog title="Undelete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => run(undelete)} actions={submit}>
       <p>
@@ -44,10 +55,31 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
       <p>Without a time, keys that were moved away or deleted long ago come back too.</p>
       <label class="field">
         Only keys deleted since (optional)
-        <input type="datetime-local" step={1} value={since} onInput={(event) => setSince(event.currentTarget.value)} />
+        <input
+          autocomplete="off"
+          autocapitalize="off"
+          placeholder="15m, 14:05 or 2026-03-01 14:05 UTC"
+          value={since}
+          onInput={(event) => setSince(event.currentTarget.value)}
+        />
       </label>
-      {isBusy && <p role="status">Restoring… {plural(progress, "key")}</p>}
+      {typeof sinceMs === "number" && <p class="muted">Since {formatDateTime(sinceMs)}</p>}
+      {isFuture && <Notice tone="warning">{FUTURE}</Notice>}
+      {isInMemory && (
+        <Notice tone="warning">The browser cannot store the values, so an interruption may lose some. Keep this tab open.</Notice>
+      )}
+      {isBusy && <p role="status">{restored === 0 ? `Searching… ${plural(found, "key")}` : `Restoring… ${plural(restored, "key")}`}</p>}
       <ErrorNotice error={error} />
+      {error !== null && found > 0 && <p>{RESUME}</p>}
     </Dialog>
   );
+}
+
+function warningsOf({ skipped, unnamed, unselected }: UndeleteReport): string[] {
+  const warnings = skipped + unnamed === 0 ? [] : [`Not restored: ${plural(skipped + unnamed, "key")}. The list has the reasons.`];
+  if (unselected === null) return warnings;
+  return [
+    ...warnings,
+    `This browser keeps ${plural(unselected.count, "more key")} of an interrupted undelete. Undelete since ${formatDateTime(unselected.oldestMs)} to restore them, or clear the site's data.`,
+  ];
 }

@@ -3,7 +3,7 @@ import "uplot/dist/uPlot.min.css";
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { formatTime } from "../../core/format.ts";
+import { formatTime, formatZone } from "../../core/format.ts";
 import { GAP_MS, type Sample } from "../../core/traffic.ts";
 
 type Line = { readonly label: string; valueIn(sample: Sample): number | null };
@@ -60,6 +60,7 @@ export function Chart(props: Props): JSX.Element {
             </li>
           );
         })}
+        <li class="muted">Time zone: {formatZone(Date.now())}</li>
       </ul>
     </div>
   );

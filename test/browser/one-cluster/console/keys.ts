@@ -39,8 +39,8 @@ describe("the console's keys", { skip: noBrowser }, () => {
     await shown.sees("1 MiB");
     await client.delete("browse/config/Theme");
     await shown.seesNo("config/");
-    await client.put("browse/session", "s", { ttlMs: 3_600_000 });
-    await shown.sees(`${(await client.get("browse/session")).lease.slice(0, 6)}…`);
+    await client.put("browse/session", "s", { ttlMs: (53 * 60 + 59) * 60_000 });
+    await shown.sees("2 d 5 h", ".key-table");
     await shown.checkLooks("keys");
     await shown.press("\\xff/", "link");
     await shown.sees("0 folders and 1 key");

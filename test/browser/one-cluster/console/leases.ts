@@ -48,12 +48,16 @@ describe("the console's leases and locks", { skip: noBrowser }, () => {
     const shown = await openConsole(t, url, "#/key?key=leases/trial");
     await shown.sees("TTL\nNone");
     const leases: string[] = [];
-    for (const days of ["7", "2"]) {
+    for (const [duration, ttl] of [
+      ["1w", "7 d"],
+      ["1.5 hours", "1 h 30 min"],
+    ]) {
       await shown.press("Set TTL");
-      await shown.page.select("dialog select", "days");
-      await shown.fill("Delete the key after", days, "spinbutton");
+      await shown.fill("Delete the key after", "7");
+      await shown.confirm("Set the TTL", "The TTL must be a duration with a unit");
+      await shown.fill("Delete the key after", duration);
       await shown.checkLooks("key-ttl-dialog");
-      await shown.confirm("Set the TTL", `of ${days} d`);
+      await shown.confirm("Set the TTL", `of ${ttl}`);
       leases.push((await client.get("leases/trial")).lease);
     }
     await shown.checkLooks("key-ttl");

@@ -6,6 +6,7 @@ import { noBrowser } from "../../../support/browser.ts";
 import { steadyClient } from "../../../support/clients.ts";
 import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
+import { deletedFolder } from "../../../support/deleted-folder.ts";
 import { adminToken, servedCluster } from "../../../support/served-cluster.ts";
 import { cluster } from "../cluster.ts";
 
@@ -31,15 +32,41 @@ describe("the console's deleted keys", { skip: noBrowser }, () => {
     await shown.sees("trash/bulk/0");
 
     await shown.press("Undelete prefix");
-    const setSince = (value) =>
-      shown.page.$eval("dialog input", (input, value) => Object.assign(input, { value }).dispatchEvent(new Event("input")), value);
-    await setSince("2999-01-01T00:00");
+    const setSince = (text) => shown.fill("Only keys deleted since (optional)", text);
+    await shown.page.emulateTimezone("America/St_Johns");
+    await setSince("soon");
+    await shown.confirm("Undelete", "The time is not valid");
+    await setSince("2999-01-01 12:00 UTC");
+    await shown.sees("Since 2999-01-01 08:30:00 -03:30");
     await shown.checkLooks("keys-undelete");
     await shown.confirm("Undelete", "Restored 0 keys.");
+    await shown.sees("The time is in the future", "main .notice.warning");
     await shown.press("Undelete prefix");
+    await setSince("1h30m");
     await shown.confirm("Undelete", "Restored 150 keys. Not restored: 1 key.");
     await shown.sees("Found 1 deleted key.");
     assert.deepEqual([await client.count({ prefix: "trash/" }), (await client.get("trash/raced")).value], [152, "new"]);
+  });
+
+  test("another tab completes an interrupted undelete whose deletions were trimmed, and the browser then keeps no value", async (t) => {
+    const { apiUrl, stored, values, failAfterOneProposal } = await deletedFolder(t);
+    const undelete = async (result: string) => {
+      const shown = await openConsole(t, apiUrl, "#/keys?prefix=docs/&show=deleted", { token: adminToken });
+      await shown.press("Undelete prefix");
+      await shown.confirm("Undelete", result);
+      return shown.page;
+    };
+    const heal = failAfterOneProposal();
+    await (await undelete("Undelete this prefix again in this browser")).close();
+    heal();
+    const page = await undelete("Restored 588 keys.");
+    assert.deepEqual(await stored(), values);
+    const batches = await page.evaluate(`new Promise((resolve) => {
+      indexedDB.open("epoxy-undelete").onsuccess = ({ target }) => {
+        target.result.transaction("batches").objectStore("batches").count().onsuccess = ({ target }) => resolve(target.result);
+      };
+    })`);
+    assert.equal(batches, 0);
   });
 
   test("a token that may only read sees the deleted keys of its prefix, and no button that restores them", async (t) => {
