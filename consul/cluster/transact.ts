@@ -1,10 +1,10 @@
 /** Commits a plan as an optimistic transaction (spec/CONSUL.md steps 3 and 12a). */
 import { toShortWire } from "../../epoxy-client/src/bytes.ts";
-import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
+import type { Expect, ResultJson, SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";
-import { fenceOf, type Holding, holdingsOf, ROOT_FENCE, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
+import { fenceOf, type Holding, holdingsOf, LOCKS, ROOT_FENCE, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { type Epoxy, type ReadMode, TIMEOUT_MS } from "./epoxy.ts";
 
@@ -14,8 +14,8 @@ const REREAD_BYTES_MAX = 2 ** 20;
 const COMMIT_MS_MIN = 2_000;
 const BACKOFF_MS = 20;
 
-/** `versions` has the new version of each written key. */
-export type Committed<P> = { readonly plan: P; readonly versions: ReadonlyMap<string, number> };
+/** `view` has the keys as the transaction found them, apart from blind writes. `versions` has the new version of each written key. */
+export type Committed<P> = { readonly plan: P; readonly view: View; readonly versions: ReadonlyMap<string, number> };
 
 type Transaction<P> = {
   readonly keys: readonly string[];
@@ -73,17 +73,22 @@ async function commit<P extends Plan>(
       states = await complete(current, "linearizable");
       if (states === null) continue;
       plan = decide(viewOf(states));
-      if (plan.writes.length === 0) return { plan, versions: new Map() };
+      if (plan.writes.length === 0) return { plan, view: viewOf(states), versions: new Map() };
     }
     const [result] = (await client.txn(txnOf(states, plan), limit())).results;
-    if (result?.ok)
-      return { plan, versions: new Map(plan.writes.map(({ key }, i) => [key, (result.results as Versions)[i]?.version ?? 0])) };
+    if (result?.ok) return committedOf(plan, states, result.results ?? []);
     if (attempt > 0) await runtime.sleep(attempt * BACKOFF_MS * runtime.random());
   }
   throw new Refusal(500, "Other clients kept changing these keys, so nothing was written: retry the request");
 }
 
-type Versions = readonly { readonly version?: number }[];
+/** @param results those of the commands of `txnOf` */
+function committedOf<P extends Plan>(plan: P, states: readonly Stored[], results: readonly ResultJson[]): Committed<P> {
+  const found = Array.from(plan.busy ?? [], (key, i) => ({ ...results[i], key }) as Stored);
+  const written = results.slice(found.length) as readonly { readonly version?: number }[];
+  const versions = new Map(plan.writes.map(({ key }, i) => [key, written[i]?.version ?? 0]));
+  return { plan, view: viewOf([...states, ...found]), versions };
+}
 
 const timeoutAfter = (passedMs: number): number => Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs));
 const get = (key: string): SimpleCommandJson => ({ kind: "get", key });
@@ -93,15 +98,19 @@ function viewOf(states: readonly Stored[]): View {
   return (key) => byKey.get(key) as Stored;
 }
 
-function txnOf(states: readonly Stored[], { writes }: Plan): Omit<TxnJson, "kind"> {
+function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan): Omit<TxnJson, "kind"> {
   const blind = new Set(writes.flatMap(({ key, isBlind }) => (isBlind ? key : [])));
   // Reads commute, so the fences order this write against prefix reads, but not against other writes (step 8).
   const fences = new Set([ROOT_FENCE, ...writes.flatMap(({ key }) => (key.startsWith(CONSUL_PREFIX) ? [] : fenceOf(key)))]);
+  const expectationOf = ({ key, value, version }: Stored): Expect => {
+    if (busy.has(key)) return { expectNoneOf: [null] };
+    // The version of a tombstone reveals a holder that came and went.
+    const guardsBusyKey = key.startsWith(LOCKS) && busy.has(key.slice(LOCKS.length));
+    return value === null && !guardsBusyKey ? { expectOneOf: [null] } : { expectVersion: version };
+  };
   return {
-    checks: states
-      .filter(({ key }) => !blind.has(key))
-      .map(({ key, value, version }) => (value === null ? { key, expectOneOf: [null] } : { key, expectVersion: version })),
-    commands: [...writes.map(commandOf), ...Array.from(fences, get)],
+    checks: states.filter(({ key }) => !blind.has(key)).map((state) => ({ key: state.key, ...expectationOf(state) })),
+    commands: [...Array.from(busy, get), ...writes.map(commandOf), ...Array.from(fences, get)],
   };
 }
 

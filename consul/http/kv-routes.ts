@@ -5,10 +5,11 @@ import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
 import { pagesOf } from "../cluster/reaper.ts";
 import { transact } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
+import { trackBusyKeys } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex } from "../rules/indexes.ts";
 import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
-import { keysOf, planTransaction } from "../rules/plans.ts";
+import { keysOf, planTransaction, resultsAt } from "../rules/plans.ts";
 import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
@@ -126,10 +127,15 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
   const { permissions } = reply.request;
   for (const { verb, key } of operations) checkAccess(permissions, READ_VERBS.some((each) => each === verb) ? "read" : "write", key);
   const tokenBase = await epoxy.tokenBase();
-  const { plan, versions } = await transact(epoxy, keysOf(operations), (view) => {
+  const busyKeysOf = trackBusyKeys(operations);
+  const {
+    plan,
+    view: found,
+    versions,
+  } = await transact(epoxy, keysOf(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
-    const planned = planTransaction(view, tokenBase, operations);
+    const planned = planTransaction(view, tokenBase, operations, busyKeysOf(view));
     // The size of the response is checked before the commit, so that a refusal changes nothing.
     const bytes = planned.results.reduce(
       (sum, { operation, item }) => sum + (operation.verb.startsWith("get") ? (item?.value.length ?? 0) : 0),
@@ -140,7 +146,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
     if (bytes > 0) reserveUntilSent(deps, reply, operations, bytes);
     return planned;
   });
-  const pairs = plan.results.flatMap(({ operation: { verb, key }, item, index }) => {
+  const pairs = resultsAt(found, tokenBase, plan).flatMap(({ operation: { verb, key }, item, index }) => {
     if (item === null) return verb === "get-or-empty" ? pairOf(key, EMPTY, 0) : [];
     const shown = verb.startsWith("get") ? item : { ...item, value: EMPTY.value };
     return pairOf(key, shown, index ?? keyIndex(tokenBase, versions.get(key) ?? 0));

@@ -4,7 +4,7 @@
 export const VALUE_BYTES_MAX = 512 * 1024;
 /** With the prefix of its lock record, a key must fit Epoxy's limit. */
 export const KEY_BYTES_MAX = 1_000;
-/** As in Consul. Each operation needs up to three commands and four checks of an Epoxy transaction. */
+/** As in Consul. Each operation needs up to three commands and four checks of an Epoxy transaction, and a busy key one command more. */
 export const OPERATIONS_MAX = 128;
 /** The values that one transaction returns. */
 export const RESULTS_BYTES_MAX = 8 * 2 ** 20;

@@ -16,7 +16,11 @@ export type Write = {
   /** The plan does not depend on this key's state, so concurrent writers need not abort each other. */
   readonly isBlind?: boolean;
 };
-export type Plan = { readonly writes: readonly Write[] };
+export type Plan = {
+  readonly writes: readonly Write[];
+  /** The writes depend only on the existence and the lock records of these keys (step 3c). */
+  readonly busy?: ReadonlySet<string>;
+};
 export type TransactionPlan = Plan & {
   readonly errors: readonly { readonly OpIndex: number; readonly What: string }[];
   /** The state of each operation's key after that operation. Empty if there are errors. */
@@ -29,8 +33,13 @@ export function keysOf(operations: readonly Pick<Operation, "key" | "session">[]
 }
 
 /** Applies all operations or none. */
-export function planTransaction(view: View, tokenBase: number, operations: readonly Operation[]): TransactionPlan {
-  const before = new Map([...new Set(operations.map(({ key }) => key))].map((key) => [key, stateOf(view, tokenBase, key)]));
+export function planTransaction(
+  view: View,
+  tokenBase: number,
+  operations: readonly Operation[],
+  busy: ReadonlySet<string>,
+): TransactionPlan {
+  const before = new Map([...new Set(operations.map(({ key }) => key))].map((key) => [key, stateOf(view, tokenBase, key, busy.has(key))]));
   const after = new Map(before);
   const errors: TransactionPlan["errors"][number][] = [];
   const results: TransactionPlan["results"][number][] = [];
@@ -43,7 +52,7 @@ export function planTransaction(view: View, tokenBase: number, operations: reado
       results.push({ ...next, operation });
     }
   }
-  if (errors.length > 0) return { writes: [], errors, results: [] };
+  if (errors.length > 0) return { writes: [], errors, results: [], busy };
   const writes: Write[] = [];
   for (const [key, { item, index, lock }] of after) {
     const old = before.get(key) as KeyState;
@@ -56,15 +65,23 @@ export function planTransaction(view: View, tokenBase: number, operations: reado
     if (index === null) writes.push({ key, value, lease, isBlind });
     if (lock !== old.lock) writes.push({ key: LOCKS + key, value: lock && JSON.stringify(lock) });
   }
-  return { writes, errors, results };
+  return { writes, errors, results, busy };
+}
+
+/** The results of a plan, given the keys as its transaction found them. They differ from the planned ones only for busy keys. */
+export function resultsAt(view: View, tokenBase: number, { results, busy }: TransactionPlan): TransactionPlan["results"] {
+  return results.map((result) => {
+    const { operation, index } = result;
+    return index !== null && busy?.has(operation.key) ? { ...stateOf(view, tokenBase, operation.key, true), operation } : result;
+  });
 }
 
 /** The lock record names the holder, because a native client may have overwritten or copied the header (step 4). */
-function stateOf(view: View, tokenBase: number, key: string): KeyState {
+function stateOf(view: View, tokenBase: number, key: string, isBusy: boolean): KeyState {
   const stored = view(key);
   const [item, lock] = [itemOf(stored), lockOf(view(LOCKS + key))];
   const held: ConsulValue | null = item === null || stored.lease !== undefined ? item : { ...item, session: lock?.session ?? null };
-  return { item: held, lock, index: keyIndex(tokenBase, stored.version), isHeaderStale: item?.session !== held?.session };
+  return { item: held, lock, index: keyIndex(tokenBase, stored.version), mustWrite: isBusy || item?.session !== held?.session };
 }
 
 /** Releases or deletes the key if this session holds it and has ended. The lock-delay gets its lease afterwards (step 13). */

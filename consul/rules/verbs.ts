@@ -20,8 +20,8 @@ export type KeyState = {
   /** null once this transaction has changed the key, since its index is known only after the commit. */
   readonly index: number | null;
   readonly lock: Lock | null;
-  /** The stored header names another holder than the lock record, so even a write of the same value must replace it. */
-  readonly isHeaderStale?: boolean;
+  /** The stored bytes may differ from `item`, because the header is stale or the key is busy. So no write can be skipped. */
+  readonly mustWrite?: boolean;
 };
 
 /**
@@ -76,8 +76,8 @@ export function applyVerb(operation: Operation, state: KeyState, session: Sessio
 }
 
 /** A write that changes nothing keeps the index. */
-function withItem({ item: before, index, isHeaderStale }: KeyState, item: ConsulValue | null, lock: Lock | null): KeyState {
-  return { item, lock, index: isSame(before, item) && !isHeaderStale ? index : null };
+function withItem({ item: before, index, mustWrite }: KeyState, item: ConsulValue | null, lock: Lock | null): KeyState {
+  return { item, lock, index: isSame(before, item) && !mustWrite ? index : null };
 }
 
 function isSame(a: ConsulValue | null, b: ConsulValue | null): boolean {

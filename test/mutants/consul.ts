@@ -109,6 +109,20 @@ export const consul: readonly Mutant[] = [
     "consul/sessions: was paused",
   ),
   mutant(
+    "Consul: a busy key is checked by its version",
+    "consul/rules/busy-keys.ts",
+    "busy.add(key)",
+    "void 0",
+    "consul/busy-keys: every 50 ms",
+  ),
+  mutant(
+    "Consul: a busy key's lock record need only be absent",
+    "consul/cluster/transact.ts",
+    " && !guardsBusyKey",
+    "",
+    "consul/busy-keys: came and went",
+  ),
+  mutant(
     "Consul: a stale query trusts a lagging datacenter",
     "consul/cluster/queries.ts",
     "if (local.index > index) return local;",
