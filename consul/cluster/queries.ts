@@ -11,8 +11,8 @@ const POLL_MS = 1_000;
 export type Result = { readonly index: number; readonly body: Uint8Array | null };
 
 export type Query = {
-  readonly range: Range;
-  /** Queries with the same range and variant have the same result. */
+  readonly ranges: readonly Range[];
+  /** Queries with the same ranges and variant have the same result. */
   readonly variant: string;
   read(mode: ReadMode): Promise<Result>;
 };
@@ -37,8 +37,8 @@ export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: 
   let blocked = 0;
 
   /** Equal reads of one turn, such as those that one change wakes, share a result. None joins a read that has begun. */
-  function readShared({ range, variant, read }: Query, mode: ReadMode): Promise<Result> {
-    const name = JSON.stringify([range, variant, mode]);
+  function readShared({ ranges, variant, read }: Query, mode: ReadMode): Promise<Result> {
+    const name = JSON.stringify([ranges, variant, mode]);
     const begin = () => {
       batches.delete(name);
       return read(mode);
@@ -62,7 +62,7 @@ export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: 
     const passedMs = runtime.stopwatch();
     let woken = new AbortController();
     // The subscription precedes the read, so a change is in the result or wakes the query.
-    const unsubscribe = changes.subscribe(query.range, () => woken.abort("changed"));
+    const subscriptions = query.ranges.map((range) => changes.subscribe(range, () => woken.abort("changed")));
     blocked++;
     try {
       while (passedMs() < blocking.waitMs && !blocking.signal.aborted && !draining.signal.aborted) {
@@ -75,7 +75,7 @@ export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: 
       return null;
     } finally {
       blocked--;
-      unsubscribe();
+      for (const unsubscribe of subscriptions) unsubscribe();
     }
   }
 

@@ -44,6 +44,13 @@ export function checkAccess(permissions: TokenPermissions, scope: Scope, keyOrPr
   checkPermission(permissions, scope, Buffer.from(keyOrPrefix).toString("latin1"));
 }
 
+/** @throws EpoxyError forbidden if the token can read none of these keys or prefixes */
+export function readableOf(permissions: TokenPermissions, names: readonly string[]): string[] {
+  const readable = names.filter((name) => hasPermission(permissions, "read", Buffer.from(name).toString("latin1")));
+  if (readable.length === 0) checkAccess(permissions, "read", names[0] ?? "");
+  return readable;
+}
+
 /** Whether the token has this scope for every key that the session's creator could write. */
 export function covers(permissions: TokenPermissions, scope: Scope, { prefixes }: Session): boolean {
   return prefixes.every((prefix) => hasPermission(permissions, scope, prefix));

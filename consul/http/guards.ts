@@ -10,7 +10,7 @@ import { checkTenancy } from "../rules/bodies.ts";
 import { IN_FLIGHT_MAX } from "../rules/limits.ts";
 import { quote, Refusal } from "../rules/refusal.ts";
 import type { LookUpToken } from "./access.ts";
-import { onEnd, parametersOf, type RouteDeps } from "./request.ts";
+import { checkDatacenter, onEnd, parametersOf, type RouteDeps } from "./request.ts";
 
 /** Whom the gateway serves if the cluster has no tokens. `local` also checks the host name, against DNS rebinding. */
 export type Anonymous = "local" | "anyone" | "nobody";
@@ -68,12 +68,7 @@ export function guardRequests(app: FastifyInstance, { authenticate, datacenter, 
     request.permissions = await authenticate(request, reply);
     checkScope(request.permissions, scope);
     const parameters = parametersOf(request);
-    // Consul's datacenters have separate keys, so ignoring the name would merge key spaces.
-    if ((parameters.get("dc") || datacenter) !== datacenter)
-      throw new Refusal(
-        500,
-        `No path to datacenter: all regions share the keys of ${quote(datacenter)}, so leave dc out or set --datacenter`,
-      );
+    checkDatacenter(parameters, datacenter);
     checkTenancy("namespace", parameters.get("ns") || headers["x-consul-namespace"]);
     checkTenancy("partition", parameters.get("partition") || headers["x-consul-partition"]);
   });

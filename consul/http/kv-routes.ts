@@ -2,18 +2,21 @@
 import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ConsulValue } from "../../input/consul-value.ts";
 import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
+import type { Query, Result } from "../cluster/queries.ts";
 import { pagesOf } from "../cluster/reaper.ts";
+import type { Range } from "../cluster/subscriptions.ts";
 import { transact } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
 import { trackBusyKeys } from "../rules/busy-keys.ts";
-import { checkKey, checkPrefix, sessionIdOf, uint64Of } from "../rules/fields.ts";
+import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex } from "../rules/indexes.ts";
 import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
+import { namesOf } from "../rules/paths.ts";
 import { keysOf, planTransaction, resultsAt } from "../rules/plans.ts";
 import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
-import { checkAccess, checkSessionAccess } from "./access.ts";
+import { checkAccess, checkSessionAccess, readableOf } from "./access.ts";
 import {
   bodyOf,
   jsonOf,
@@ -30,10 +33,11 @@ const VERB_OF_PARAMETER = { cas: "cas", acquire: "lock", release: "unlock" } as 
 const EMPTY: ConsulValue = { ...NO_ARGUMENTS, lockIndex: 0 };
 
 export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
-  app.get("/v1/kv/*", { config: { scope: "read" } }, (request, reply) => {
-    const parameters = parametersOf(request);
-    return (parameters.has("recurse") || parameters.has("keys") ? getPrefix : getKey)(deps, reply, parameters);
-  });
+  for (const path of ["/v1/kv", "/v1/kv/*"])
+    app.get(path, { config: { scope: "read" } }, (request, reply) => {
+      const parameters = parametersOf(request);
+      return (parameters.has("recurse") || parameters.has("keys") ? getPrefix : getKey)(deps, reply, parameters);
+    });
   app.put("/v1/kv/*", { config: { scope: "write" }, bodyLimit: VALUE_BYTES_MAX }, async (_request, reply) =>
     sendJson(reply, await put(deps, reply)),
   );
@@ -49,33 +53,53 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
 
 function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
   const { epoxy, changes } = deps;
-  const [name, isRaw] = [checkKey(restOf(reply.request)), parameters.has("raw")];
-  checkAccess(reply.request.permissions, "read", name);
-  const read = async (mode: ReadMode) => {
+  const [literal, isRaw] = [checkKey(restOf(reply.request)), parameters.has("raw")];
+  const read = async (name: string, mode: ReadMode) => {
     const tokenBase = await epoxy.tokenBase(changes.readTimeoutMs());
     const stored = await deps.readKey(name, mode);
     const [index, item] = [keyIndex(tokenBase, stored.version), itemOf(stored)];
-    return { index, body: item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)])) };
+    const body = item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)]));
+    // The two names can have the same version, and a blocking query must notice when one replaces the other.
+    return { index: name === literal ? index : prefixIndex(tokenBase, name, [stored]), body };
   };
-  return serveQuery(deps, reply, { range: { name, isPrefix: false }, variant: `${isRaw}`, read }, isRaw ? "text/plain" : undefined);
+  return serveQuery(deps, reply, queryOf(reply, { name: literal, isPrefix: false }, `${isRaw}`, read), isRaw ? "text/plain" : undefined);
 }
 
 function getPrefix(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
-  const [name, keysOnly, separator] = [checkPrefix(restOf(reply.request)), parameters.has("keys"), parameters.get("separator") ?? ""];
-  checkAccess(reply.request.permissions, "read", name);
-  const folderOf = ({ key }: Stored) => {
+  const [literal, keysOnly] = [checkPrefix(restOf(reply.request)), parameters.has("keys")];
+  // Consul still accepts its original misspelling.
+  const separator = parameters.get("separator") ?? parameters.get("seperator") ?? "";
+  const folderOf = (name: string, { key }: Stored) => {
     const at = separator === "" ? -1 : key.indexOf(separator, name.length);
     return at < 0 ? key : key.slice(0, at + separator.length);
   };
-  const read = async (mode: ReadMode) => {
+  const read = async (name: string, mode: ReadMode) => {
     const tokenBase = await deps.epoxy.tokenBase(deps.changes.readTimeoutMs());
     const entries = await deps.readPrefix(name, mode, keysOnly);
     const [index, found] = [prefixIndex(tokenBase, name, entries), entries.filter(({ value }) => value !== null)];
     if (found.length === 0 && !(keysOnly && name === "")) return { index, body: null };
     const pair = (entry: Stored) => pairOf(entry.key, itemOf(entry) as ConsulValue, keyIndex(tokenBase, entry.version));
-    return { index, body: jsonOf(keysOnly ? [...new Set(found.map(folderOf))] : found.map(pair)) };
+    return { index, body: jsonOf(keysOnly ? [...new Set(found.map((entry) => folderOf(name, entry)))] : found.map(pair)) };
   };
-  return serveQuery(deps, reply, { range: { name, isPrefix: true }, variant: `${keysOnly} ${separator}`, read });
+  return serveQuery(deps, reply, queryOf(reply, { name: literal, isPrefix: true }, `${keysOnly} ${separator}`, read));
+}
+
+type ReadName = (name: string, mode: ReadMode) => Promise<Result>;
+
+/** Reads the normalized name if nothing is found under the literal one (spec/CONSUL.md step 1a). */
+function queryOf({ request }: FastifyReply, { name: literal, isPrefix }: Range, variant: string, read: ReadName): Query {
+  const names = readableOf(request.permissions, namesOf(literal, isPrefix));
+  const [first, second] = names as [string, string?];
+  return {
+    ranges: names.map((name) => ({ name, isPrefix })),
+    variant: `${first === literal} ${variant}`,
+    async read(mode) {
+      const result = await read(first, mode);
+      if (result.body !== null || second === undefined) return result;
+      const fallback = await read(second, mode);
+      return fallback.body === null ? result : fallback;
+    },
+  };
 }
 
 async function put(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
@@ -88,7 +112,7 @@ async function put(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
     value: bodyOf(request),
     flags: uint64Of(parameters.get("flags"), "flags"),
     index: uint64Of(parameters.get("cas"), "cas"),
-    session: sessionIdOf(parameters.get("acquire") ?? parameters.get("release") ?? ""),
+    session: sessionIdOf(parameters.get("acquire") ?? "") ?? holderIdOf(parameters.get("release") ?? ""),
   };
   const [error] = (await execute(deps, reply, [operation])).errors;
   // Patroni creates a new session when it sees "invalid session".

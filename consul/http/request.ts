@@ -8,7 +8,7 @@ import type { Queries, Query } from "../cluster/queries.ts";
 import type { Reads } from "../cluster/reads.ts";
 import type { Sessions } from "../cluster/sessions.ts";
 import { durationMsOf, uint64Of } from "../rules/fields.ts";
-import { Refusal } from "../rules/refusal.ts";
+import { quote, Refusal } from "../rules/refusal.ts";
 
 const WAIT_MS = { usual: 300_000, max: 600_000 };
 
@@ -31,7 +31,16 @@ export function parametersOf({ url }: FastifyRequest): URLSearchParams {
 
 /** The decoded part of the path that the route's `*` matches. */
 export function restOf({ params }: FastifyRequest): string {
-  return (params as { readonly "*": string })["*"];
+  return (params as { readonly "*"?: string })["*"] ?? "";
+}
+
+/** Consul's datacenters have separate keys, so ignoring the name would merge key spaces. @throws Refusal */
+export function checkDatacenter(parameters: URLSearchParams, datacenter: string): void {
+  if ((parameters.get("dc") || datacenter) !== datacenter)
+    throw new Refusal(
+      500,
+      `No path to datacenter: all regions share the keys of ${quote(datacenter)}, so leave dc out or set --datacenter`,
+    );
 }
 
 export function bodyOf({ body }: FastifyRequest): Uint8Array {

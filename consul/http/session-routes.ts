@@ -64,7 +64,7 @@ function list(deps: RouteDeps, reply: FastifyReply, range: Range, node: string |
     const index = range.isPrefix ? sessionsIndex(shown) : keyIndex(tokenBase, records[0]?.version ?? 0);
     return { index, body: jsonOf(shown.map((record) => entryOf(tokenBase, record))) };
   };
-  return serveQuery(deps, reply, { range, variant: JSON.stringify([node, permissions]), read });
+  return serveQuery(deps, reply, { ranges: [range], variant: JSON.stringify([node, permissions]), read });
 }
 
 function entryOf(tokenBase: number, record: Stored): object {

@@ -1,12 +1,14 @@
 /** The routes that Consul's clients call when they start, and those for probes and Prometheus. */
-import type { FastifyInstance } from "fastify";
+import type { FastifyInstance, FastifyRequest } from "fastify";
 import type { Registry } from "prom-client";
 import { checkAccess } from "./access.ts";
-import { type RouteDeps, sendJson } from "./request.ts";
+import { checkDatacenter, parametersOf, type RouteDeps, sendJson } from "./request.ts";
 
 export function addStatusRoutes(app: FastifyInstance, { changes, datacenter, node }: RouteDeps, registry: Registry): void {
+  const inDatacenter = { onRequest: async (request: FastifyRequest) => checkDatacenter(parametersOf(request), datacenter) };
   // Clients take a leader as the sign of a quorum.
-  app.get("/v1/status/leader", ({ host }, reply) => sendJson(reply, changes.isFresh() ? host : ""));
+  app.get("/v1/status/leader", inDatacenter, ({ host }, reply) => sendJson(reply, changes.isFresh() ? host : ""));
+  app.get("/v1/status/peers", inDatacenter, ({ host }, reply) => sendJson(reply, [host]));
   app.get("/v1/catalog/datacenters", (_request, reply) => sendJson(reply, [datacenter]));
   app.get("/v1/agent/self", { config: { scope: "read" } }, ({ socket }, reply) =>
     sendJson(reply, { Config: { Datacenter: datacenter, NodeName: node }, Member: { Name: node, Addr: socket.localAddress } }),

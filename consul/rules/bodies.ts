@@ -1,5 +1,5 @@
 /** Parses the bodies of `/v1/txn` and `/v1/session/create`. Each function throws a `Refusal` for invalid input. */
-import { checkKey, durationMsOf, fieldsOf, malformed, parseBody, sessionIdOf, textOf, uint64Of } from "./fields.ts";
+import { checkKey, durationMsOf, fieldsOf, holderIdOf, malformed, parseBody, sessionIdOf, textOf, uint64Of } from "./fields.ts";
 import { OPERATIONS_MAX, VALUE_BYTES_MAX } from "./limits.ts";
 import type { Session } from "./records.ts";
 import { quote, Refusal } from "./refusal.ts";
@@ -37,13 +37,14 @@ function parseOperation(json: unknown): Operation {
   const base64 = textOf(fields.get("value"), "Value").replaceAll(/[\r\n]/g, "");
   const value = Buffer.from(base64, "base64");
   if (value.toString("base64") !== base64) throw malformed("Value", "base64");
+  const idOf = verb === "lock" ? sessionIdOf : holderIdOf;
   return {
     verb,
     value,
     key: checkKey(textOf(fields.get("key"), "Key")),
     flags: uint64Of(fields.get("flags"), "Flags"),
     index: uint64Of(fields.get("index"), "Index"),
-    session: ["lock", "unlock", "check-session"].includes(verb) ? sessionIdOf(textOf(fields.get("session"), "Session")) : null,
+    session: ["lock", "unlock", "check-session"].includes(verb) ? idOf(textOf(fields.get("session"), "Session")) : null,
   };
 }
 

@@ -6,6 +6,10 @@ import { KEY_BYTES_MAX } from "./limits.ts";
 import { quote, Refusal } from "./refusal.ts";
 
 const UNIT_MS: Readonly<Record<string, number>> = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1e3, m: 6e4, h: 36e5 };
+/** Consul does not check where the hyphens of a UUID are. */
+const SESSION_ID = /^[0-9a-f-]{36}$/i;
+/** It is no UUID, so no session has it. */
+const UNKNOWN_SESSION = "unknown";
 
 export function malformed(name: string, wanted: string): Refusal {
   return new Refusal(400, `Request decode failed: ${name} must be ${wanted}`);
@@ -63,6 +67,11 @@ export function checkKey(key: string): string {
 /** @returns null for the empty text */
 export function sessionIdOf(text: string): string | null {
   if (text === "") return null;
-  if (!/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text)) throw new Refusal(500, `invalid session ${quote(text)}: it is no UUID`);
+  if (!SESSION_ID.test(text)) throw new Refusal(500, `invalid session ${quote(text)}: it is no UUID`);
   return text.toLowerCase();
+}
+
+/** The id that a release or a check compares with the holder's. Consul does not look it up, so a malformed one is only a mismatch. */
+export function holderIdOf(text: string): string | null {
+  return text === "" || SESSION_ID.test(text) ? sessionIdOf(text) : UNKNOWN_SESSION;
 }

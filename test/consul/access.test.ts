@@ -41,6 +41,15 @@ test("a caller has the scopes and prefixes of its own token", async (t) => {
   assert.equal(await native.count({ read: "linearizable" }), 1);
 });
 
+test("CONSUL 1a: a path that is not normalized reads only names within the token's prefix", async (t) => {
+  const { native, a, b } = await withTokens(t);
+  await b.put("b/k", "own");
+  await native.put("/b/k", "foreign");
+  assert.equal((await b.get("/b/k?raw")).text, "own");
+  for (const path of ["ä%2F..%2Fb/k", "ä%2F..%2F?recurse"]) assert.equal((await a.get(path)).status, 404, path);
+  assert.equal((await a.get("/b/k")).status, 403);
+});
+
 test("CONSUL 14: a token can neither see, use nor end the sessions of another prefix", async (t) => {
   const { a, b, reader } = await withTokens(t);
   const [ofA, ofB] = [await a.session(), await b.session()];
