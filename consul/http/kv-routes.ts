@@ -7,7 +7,7 @@ import { pagesOf } from "../cluster/reaper.ts";
 import type { Range } from "../cluster/subscriptions.ts";
 import { transact } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
-import { trackBusyKeys } from "../rules/busy-keys.ts";
+import { trackContention } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex } from "../rules/indexes.ts";
 import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
@@ -151,7 +151,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
   const { permissions } = reply.request;
   for (const { verb, key } of operations) checkAccess(permissions, READ_VERBS.some((each) => each === verb) ? "read" : "write", key);
   const tokenBase = await epoxy.tokenBase();
-  const busyKeysOf = trackBusyKeys(operations);
+  const contentionOf = trackContention(operations);
   const {
     plan,
     view: found,
@@ -159,7 +159,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
   } = await transact(epoxy, keysOf(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
-    const planned = planTransaction(view, tokenBase, operations, busyKeysOf(view));
+    const planned = planTransaction(view, tokenBase, operations, contentionOf(view));
     // The size of the response is checked before the commit, so that a refusal changes nothing.
     const bytes = planned.results.reduce(
       (sum, { operation, item }) => sum + (operation.verb.startsWith("get") ? (item?.value.length ?? 0) : 0),

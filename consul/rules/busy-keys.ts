@@ -1,5 +1,5 @@
 /** Which keys a retried transaction need not check by version, so that their writers cannot starve it (spec/CONSUL.md step 3c). */
-import type { View } from "./plans.ts";
+import type { Contention, View } from "./plans.ts";
 import { itemOf, LOCKS, sizeOf } from "./records.ts";
 import type { Operation } from "./verbs.ts";
 
@@ -8,8 +8,8 @@ const BYTES_MAX = 2 ** 20;
 /** Each adds a command, and the largest transaction must still fit into a proposal. */
 const KEYS_MAX = 120;
 
-/** @returns a function that takes each view of one request in turn, and returns its busy keys */
-export function trackBusyKeys(operations: readonly Operation[]): (view: View) => ReadonlySet<string> {
+/** @returns a function that takes each view of one request in turn */
+export function trackContention(operations: readonly Operation[]): (view: View) => Contention {
   const keys = new Set(operations.map(({ key }) => key));
   const changed = new Set<string>();
   let previous: View | null = null;
@@ -27,7 +27,7 @@ export function trackBusyKeys(operations: readonly Operation[]): (view: View) =>
       bytes += sizeOf([view(key)]);
       if (bytes <= BYTES_MAX && busy.size < KEYS_MAX) busy.add(key);
     }
-    return busy;
+    return { changed, busy };
   };
 }
 

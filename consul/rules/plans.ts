@@ -16,6 +16,8 @@ export type Write = {
   /** The plan does not depend on this key's state, so concurrent writers need not abort each other. */
   readonly isBlind?: boolean;
 };
+/** The keys that other clients have changed during a request, and those of them that are busy (steps 3b and 3c). */
+export type Contention = { readonly changed: ReadonlySet<string>; readonly busy: ReadonlySet<string> };
 export type Plan = {
   readonly writes: readonly Write[];
   /** The writes depend only on the existence and the lock records of these keys (step 3c). */
@@ -37,7 +39,7 @@ export function planTransaction(
   view: View,
   tokenBase: number,
   operations: readonly Operation[],
-  busy: ReadonlySet<string>,
+  { changed, busy }: Contention,
 ): TransactionPlan {
   const before = new Map([...new Set(operations.map(({ key }) => key))].map((key) => [key, stateOf(view, tokenBase, key, busy.has(key))]));
   const after = new Map(before);
@@ -57,8 +59,11 @@ export function planTransaction(
   for (const [key, { item, index, lock }] of after) {
     const old = before.get(key) as KeyState;
     const verbs = operations.flatMap((operation) => (operation.key === key ? operation.verb : [])).join();
-    // An absent key is checked, since a native client may be taking it as a lock.
-    const isBlind = ((verbs === "set" && old.item !== null) || verbs === "delete") && old.lock === null && view(key).lease === undefined;
+    // A first attempt and an absent key are checked, since a native client may be attaching a lease or taking a lock.
+    const isBlind =
+      ((verbs === "set" && old.item !== null && changed.has(key)) || verbs === "delete") &&
+      old.lock === null &&
+      view(key).lease === undefined;
     // A plain write keeps a native lease, as it keeps a lock.
     const lease = item?.session != null && item.session === old.item?.session ? view(key).lease : undefined;
     const value = item && encodeConsulValue(lease === undefined ? item : { ...item, session: null });

@@ -48,14 +48,15 @@ test("CONSUL 3: no result rests on a stale read", async (t) => {
   assert.equal((await native.get("k")).value, "third");
 });
 
-test("CONSUL 3b: concurrent writers do not abort each other, but keep a concurrent lock", async (t) => {
+test("CONSUL 3b: concurrent writers abort each other only once, and keep a concurrent lock", async (t) => {
   const { gatewayAt } = await consulCluster(t);
   const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
   await one.put("k");
   one.sent.length = 0;
   one.before(/proposals/, () => two.put("k", "a"));
+  one.before(/proposals/, () => two.remove("k"));
   await one.put("k", "b");
-  assert.equal(one.sent.filter((text) => text.includes("proposals")).length, 1);
+  assert.equal(one.sent.filter((text) => text.includes("proposals")).length, 2);
   const session = await two.session();
   one.before(/proposals/, () => two.put(`k?acquire=${session}`));
   await one.put("k", "c");
