@@ -9,7 +9,7 @@ ARG BASE=docker.io/library/node:24-bookworm-slim
 # The build's output is JavaScript, so this stage runs on the builder's platform, without emulation.
 FROM --platform=$BUILDPLATFORM ${BASE} AS build
 WORKDIR /src
-COPY package.json npm-shrinkwrap.json .npmrc ./
+COPY package.json package-lock.json .npmrc ./
 RUN npm ci --ignore-scripts
 COPY . .
 # chmod: the checkout may have been made with a umask that excludes the image's user.
@@ -22,7 +22,7 @@ RUN node scripts/build.mjs \
 # npm installs only the target platform's optional packages. Temporal's core bridge has all platforms, and its Rust sources, in one package.
 FROM ${BASE} AS packages
 WORKDIR /opt/epoxy
-COPY package.json npm-shrinkwrap.json .npmrc ./
+COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts \
  && cd node_modules/@temporalio/core-bridge \
  && target="$(node -p 'require("./common.js").getPrebuiltTargetName()')" \

@@ -59,7 +59,8 @@ export async function setup({ withBuild = true, withTestTools = false, stores = 
  * @returns {Promise<Problem[]>}
  */
 async function prepareCheckout(job, withBuild) {
-  const problems = await problemsOf("The npm packages are missing.", "Check the connection to the npm registry.", installPackages(job));
+  const how = "Check the connection to the npm registry. If you changed package.json, update package-lock.json with npm install.";
+  const problems = await problemsOf("The npm packages are missing.", how, installPackages(job));
   if (problems.length > 0 || !withBuild || distIsCurrent()) return problems;
   const building = job.progress.during("build", () => run(job, [process.execPath, join(root, "scripts", "build.mjs")]));
   return problemsOf("The build failed.", "Correct the source.", building);

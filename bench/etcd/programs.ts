@@ -80,8 +80,10 @@ export async function buildCommit(name: string, signal: AbortSignal): Promise<Bu
   const root = await cached(`build-${id}`, async (folder) => {
     await run(["git", "archive", "--output", join(folder, "source.tar"), id], packageRoot, signal);
     await run(["tar", "-xf", "source.tar"], folder, signal);
-    // Not `npm ci`, which fails with a registry that lacks the optional binaries of other platforms.
-    await run(["npm", "install", "--prefix", ".", "--no-save", "--include=dev", ...npmFlags], folder, signal);
+    // Some commits have their lock file under a name that npm 12 ignores.
+    const shrinkwrap = join(folder, "npm-shrinkwrap.json");
+    if (existsSync(shrinkwrap)) renameSync(shrinkwrap, join(folder, "package-lock.json"));
+    await run(["npm", "ci", "--prefix", ".", "--include=dev", ...npmFlags], folder, signal);
     await run([process.execPath, join("scripts", "build.mjs")], folder, signal);
   });
   return { root, commit: id.slice(0, 7) };

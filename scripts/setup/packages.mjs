@@ -2,11 +2,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { withCheckoutLock } from "./lock.mjs";
-import { messageOf, root, run } from "./run.mjs";
+import { root, run } from "./run.mjs";
 
 /** @typedef {Readonly<Record<string, { version?: string, optional?: boolean, devOptional?: boolean }>>} Packages by their path */
 
-// The log level is explicit, because `npm run -s` would suppress the error code that is looked for below.
+// The log level is explicit, because `npm run -s` would suppress the cause of a failure.
 const flags = ["--loglevel=error", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
 
 /** @param {import("./run.mjs").Job} job */
@@ -14,25 +14,13 @@ export async function installPackages(job) {
   if (packagesAreCurrent()) return;
   await withCheckoutLock(job, async () => {
     // Another set-up may have installed them in the meantime.
-    if (!packagesAreCurrent()) await job.progress.during("npm packages", () => runNpm(job));
+    if (!packagesAreCurrent()) await job.progress.during("npm packages", () => run(job, ["npm", "ci", ...flags]));
   });
-}
-
-/** @param {import("./run.mjs").Job} job */
-async function runNpm(job) {
-  try {
-    await run(job, ["npm", "ci", ...flags]);
-  } catch (error) {
-    if (!/npm (error|ERR!) code EUSAGE/.test(messageOf(error))) throw error;
-    // Some registries lack the optional binaries of other platforms, and `npm ci` fails if its list differs from the lock file.
-    // `npm install` uses the same versions, but accepts that.
-    await run(job, ["npm", "install", "--no-save", ...flags]);
-  }
 }
 
 /** npm writes node_modules/.package-lock.json last, so an interrupted install never looks complete. */
 function packagesAreCurrent() {
-  const wanted = lockedVersions(join(root, "npm-shrinkwrap.json"));
+  const wanted = lockedVersions(join(root, "package-lock.json"));
   const installed = lockedVersions(join(root, "node_modules", ".package-lock.json"));
   return wanted !== null && installed !== null && sameVersions(wanted, installed);
 }

@@ -1,20 +1,17 @@
 /** The package as others get it: packed, and unpacked beside its declared dependencies alone. `npm run test:install` has npm do it all. */
+import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describeInstalled, root } from "../support/installed-package.ts";
+import { npmPack } from "../support/npm-pack.ts";
 
 describeInstalled("the packed package", (folder) => {
-  const [packed] = JSON.parse(
-    execFileSync("npm", ["pack", "--json", "--ignore-scripts", "--pack-destination", folder], {
-      cwd: root,
-      encoding: "utf8",
-      stdio: ["ignore", "pipe", "ignore"],
-    }),
-  ) as [{ filename: string }];
   const modules = join(folder, "node_modules");
   mkdirSync(join(modules, "epoxy"), { recursive: true });
-  execFileSync("tar", ["-xzf", join(folder, packed.filename), "-C", join(modules, "epoxy"), "--strip-components=1"]);
+  execFileSync("tar", ["-xzf", npmPack(root, folder), "-C", join(modules, "epoxy"), "--strip-components=1"]);
+  const [packedLock, lock] = [join(modules, "epoxy"), root].map((each) => readFileSync(join(each, "package-lock.json")));
+  assert.ok(packedLock.equals(lock), "the archive has the lock file, for `npm ci`");
   const { dependencies } = JSON.parse(readFileSync(join(modules, "epoxy", "package.json"), "utf8")) as {
     dependencies: Record<string, string>;
   };

@@ -34,7 +34,7 @@ export function codeId(program?: string): string {
   const tracked = execFileSync("git", words, { cwd: repository, encoding: "utf8" }).split("\0").filter(Boolean).sort();
   const inCommand = new Set(importsOf("cli/main.ts"));
   const shipped = tracked.filter((name) => !name.startsWith("sim/") || inCommand.has(name));
-  const used = new Set(program === undefined ? shipped : ["npm-shrinkwrap.json", ...importsOf(program)]);
+  const used = new Set(program === undefined ? shipped : ["package-lock.json", ...importsOf(program)]);
   const hash = createHash("sha256");
   for (const name of shipped)
     if (used.has(name) && existsSync(join(repository, name))) hash.update(`${name}\0`).update(readFileSync(join(repository, name)));

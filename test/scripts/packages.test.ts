@@ -1,6 +1,17 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { sameVersions } from "../../scripts/setup/packages.mjs";
+
+test("the lock file has the optional binaries of every platform, without which `npm ci` refuses it", () => {
+  const { packages } = JSON.parse(readFileSync(new URL("../../package-lock.json", import.meta.url), "utf8"));
+  const locked = new Set(Object.keys(packages).map((path) => path.split("node_modules/").at(-1)));
+  const optional = Object.values(packages).flatMap((entry) => Object.keys(entry.optionalDependencies ?? {}));
+  assert.deepEqual(
+    optional.filter((name) => !locked.has(name)),
+    [],
+  );
+});
 
 describe("npm ci is needed unless the installed packages match the lockfile", () => {
   const root = { version: "0.1.0" };

@@ -295,7 +295,7 @@ test("the stores to set up are those of the folder, else those of --store, else 
 /** A checkout without node_modules. Its downloads fail. */
 function newCheckout(machine) {
   const checkout = join(machine.folder, "checkout");
-  for (const path of ["scripts", "cli/epoxy.mjs", "package.json", "npm-shrinkwrap.json", "tsconfig.build.json"]) {
+  for (const path of ["scripts", "cli/epoxy.mjs", "package.json", "package-lock.json", "tsconfig.build.json"]) {
     fs.cpSync(join(root, path), join(checkout, path), { recursive: true });
   }
   machine.add("curl", "echo 'curl: (6) Could not resolve host'; exit 6");
@@ -311,6 +311,17 @@ test("one message names all that is missing, and how to install it", (t) => {
   assert.match(packages, /npm packages are missing.*registry.*ENOTFOUND/s);
   assert.match(noRedis, /^Missing: Redis.*https:.*none of micromamba, mamba, conda, pixi is on PATH/s);
   assert.match(noTemporal, /^Missing: the Temporal CLI.*https:.*Could not resolve host.*Go 1.25 or newer is not installed/s);
+});
+
+test("a lock file that npm refuses fails the set-up, and nothing is installed without it", (t) => {
+  const machine = newMachine(t);
+  process.env.PATH += `:${machine.made}`;
+  machine.add("npm", `[ "$1" != ci ] || { echo 'npm error code EUSAGE'; exit 1; }`);
+  const { status, stderr } = spawnSync(process.execPath, [join(newCheckout(machine), "scripts/setup.mjs"), "--no-build"], {
+    encoding: "utf8",
+  });
+  assert.deepEqual([status, machine.calls().length], [1, 1]);
+  assert.match(stderr, /update package-lock\.json.*EUSAGE/s);
 });
 
 test("`npm start` misses PostgreSQL only with --store postgres, and then does not look for Redis", (t) => {
@@ -349,10 +360,7 @@ test("two set-ups of one checkout install the packages once, also after a set-up
   const checkout = newCheckout(machine);
   process.env.PATH += `:${machine.made}`;
   const go = join(machine.folder, "go-on");
-  machine.add(
-    "npm",
-    `until [ -e "${go}" ]; do sleep 0.1; done; mkdir node_modules; cp npm-shrinkwrap.json node_modules/.package-lock.json`,
-  );
+  machine.add("npm", `until [ -e "${go}" ]; do sleep 0.1; done; mkdir node_modules; cp package-lock.json node_modules/.package-lock.json`);
   fs.symlinkSync(`${spawnSync("env").pid}`, join(checkout, ".setup.lock"));
   const start = () => {
     const child = spawn(process.execPath, [join(checkout, "scripts/setup.mjs"), "--no-build"], { stdio: ["ignore", "ignore", "pipe"] });

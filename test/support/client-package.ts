@@ -8,6 +8,7 @@ import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build } from "esbuild";
 import { startFront } from "../client/front.ts";
+import { npmPack } from "./npm-pack.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 export const packageFolder = join(root, "epoxy-client");
@@ -66,15 +67,9 @@ export async function bundle(folder: string, text: string, options: BuildOptions
 
 /** Packs the package as `npm pack` does, and unpacks it into the `node_modules` of `folder`, beside its dependency. */
 export function installPacked(folder: string): void {
-  const packed = execFileSync("npm", ["pack", "--json", "--pack-destination", folder], {
-    cwd: packageFolder,
-    encoding: "utf8",
-    stdio: ["ignore", "pipe", "ignore"],
-  });
-  const [{ filename }] = JSON.parse(packed) as [{ filename: string }];
   const target = join(folder, "node_modules", "epoxy-client");
   mkdirSync(target, { recursive: true });
-  execFileSync("tar", ["-xzf", join(folder, filename), "-C", target, "--strip-components=1"]);
+  execFileSync("tar", ["-xzf", npmPack(packageFolder, folder), "-C", target, "--strip-components=1"]);
   symlinkSync(join(root, "node_modules", "undici"), join(folder, "node_modules", "undici"));
 }
 

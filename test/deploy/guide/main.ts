@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findTemporal } from "../../../scripts/tools.mjs";
 import { type Block, blocksOf, repository } from "../../support/doc-blocks.ts";
+import { npmPack } from "../../support/npm-pack.ts";
 import { command, createMachine, homeOf, layLine, type Machine } from "./machine.ts";
 import { assertServes, installWithSeparateUnits } from "./older-installation.ts";
 
@@ -64,15 +65,14 @@ try {
 function pack(version: string): string {
   const tree = join(folder, "package");
   if (!existsSync(tree)) {
-    const [{ filename }] = JSON.parse(command("npm", "pack", repository, "--json", "--pack-destination", folder)) as [{ filename: string }];
-    command("tar", "--extract", "--file", join(folder, filename), "--directory", folder);
+    command("tar", "--extract", "--file", npmPack(repository, folder), "--directory", folder);
     mkdirSync(npmCache);
     cpSync(tree, join(folder, "installed"), { recursive: true });
     const prefix = ["--prefix", join(folder, "installed"), "--cache", npmCache];
     command("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund", ...prefix);
     rmSync(join(folder, "installed"), { recursive: true });
   }
-  for (const file of ["package.json", "npm-shrinkwrap.json"]) {
+  for (const file of ["package.json", "package-lock.json"]) {
     const text = readFileSync(join(tree, file), "utf8");
     writeFileSync(join(tree, file), text.replaceAll(/("name": "epoxy",\s+"version": )"[^"]+"/g, `$1"${version}"`));
   }

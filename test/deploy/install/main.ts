@@ -5,8 +5,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import "./fresh-clone.ts";
+import "./npm-versions.ts";
 import { describeClientPackage, packageFolder } from "../../support/client-package.ts";
 import { describeInstalled, root } from "../../support/installed-package.ts";
+import { npmPack } from "../../support/npm-pack.ts";
 
 const npm = (cwd: string, ...words: string[]) =>
   execFileSync("npm", words, { cwd, encoding: "utf8", stdio: ["ignore", "pipe", "inherit"] });
@@ -15,8 +17,7 @@ const npm = (cwd: string, ...words: string[]) =>
 function installTarball(from: string, folder: string, ...others: readonly string[]): void {
   const tarballs = mkdtempSync(join(tmpdir(), "epoxy-tarball-"));
   try {
-    const [{ filename }] = JSON.parse(npm(from, "pack", "--json", "--pack-destination", tarballs)) as [{ filename: string }];
-    npm(folder, "install", "--no-audit", "--no-fund", join(tarballs, filename), ...others);
+    npm(folder, "install", "--no-audit", "--no-fund", npmPack(from, tarballs), ...others);
   } finally {
     rmSync(tarballs, { recursive: true, force: true });
   }
@@ -28,11 +29,11 @@ describeClientPackage("the client installed from a tarball", (folder) => install
 describeClientPackage("the client installed from a git URL", (folder) => {
   // Without the whole hash of a commit, npm 11 forgets the folder and installs `epoxy`.
   const commit = execFileSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
-  npm(folder, "install", "--no-audit", "--no-fund", `${gitUrl}#${commit}::path:epoxy-client`);
+  npm(folder, "install", "--no-audit", "--no-fund", "--allow-git=root", `${gitUrl}#${commit}::path:epoxy-client`);
 });
 
 describeInstalled("installed from a tarball", (folder) => installTarball(root, folder, "@types/node"));
 
 describeInstalled("installed from a git URL", (folder) => {
-  npm(folder, "install", "--no-audit", "--no-fund", gitUrl, "@types/node");
+  npm(folder, "install", "--no-audit", "--no-fund", "--allow-git=root", gitUrl, "@types/node");
 });

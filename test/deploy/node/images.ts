@@ -53,7 +53,7 @@ export async function buildImages(): Promise<Images> {
  * once no checkout has used it for a while.
  */
 async function prepareStorage(shell: Shell, folder: string, baseVersion: string): Promise<void> {
-  const packages = readFileSync(join(checkout, "npm-shrinkwrap.json"));
+  const packages = readFileSync(join(checkout, "package-lock.json"));
   const storage = `storage-${createHash("sha256").update(baseVersion).update(packages).digest("hex").slice(0, 12)}`;
   const input = `[storage]\ndriver = "overlay"\nrunroot = "/run/storage"\ngraphroot = ${JSON.stringify(join(folder, storage))}\n`;
   const script = `cat > /run/storage.conf
