@@ -32,16 +32,27 @@ export function onPath(name, path = process.env["PATH"] ?? "") {
   return null;
 }
 
+/**
+ * Every distinct copy of a program on PATH. Existing data may need one that another version shadows.
+ *
+ * @param {string} name
+ */
+function allOnPath(name) {
+  const paths = (process.env["PATH"] ?? "").split(delimiter).flatMap((folder) => onPath(name, folder) ?? []);
+  const targets = paths.map((path) => realpathSync(path));
+  return paths.filter((path, index) => targets.indexOf(realpathSync(path)) === index);
+}
+
 /** Every Redis on PATH and in the cache, in the order of preference. Valkey is compatible and never too old, so it comes first. */
 export function redisCandidates() {
-  return [onPath("valkey-server"), onPath("redis-server"), onPath("valkey-server", cacheBin())].filter((path) => path !== null);
+  return [...allOnPath("valkey-server"), ...allOnPath("redis-server"), onPath("valkey-server", cacheBin())].filter((path) => path !== null);
 }
 
 /** The Temporal CLI in TEMPORAL_CLI if that is set, and otherwise those on PATH and in the cache. */
 export function temporalCandidates() {
   const named = process.env["TEMPORAL_CLI"] ?? "";
   if (named !== "") return isExecutable(named) ? [named] : [];
-  return [onPath("temporal"), onPath("temporal", cacheBin())].filter((path) => path !== null);
+  return [...allOnPath("temporal"), onPath("temporal", cacheBin())].filter((path) => path !== null);
 }
 
 /** @param {string} version the output of `--version`, such as `Redis server v=7.0.15 sha=…` or `Valkey server v=8.0.1 …` */
@@ -124,7 +135,7 @@ export function postgresCacheFolder() {
 export function postgresCandidates() {
   const named = process.env["EPOXY_POSTGRES_BIN"] ?? "";
   // `postgres` is often a symbolic link, and the other programs are beside its target.
-  const linked = [onPath("postgres"), onPath("postgres", join(postgresCacheFolder(), "bin"))].flatMap((path) =>
+  const linked = [...allOnPath("postgres"), onPath("postgres", join(postgresCacheFolder(), "bin"))].flatMap((path) =>
     path === null ? [] : dirname(realpathSync(path)),
   );
   const packaged = postgresFolders.flatMap(({ parent, name }) =>

@@ -52,6 +52,8 @@ export async function dev(options: Options): Promise<void> {
       { ...wanted, regions: wan, restart: options.restart, consul: options.consul === true, signal, invocation },
       {
         onProgress: progress.say,
+        // On a terminal, the cursor is at the end of the progress line.
+        onWarning: (text) => note(`${process.stderr.isTTY ? "\n" : ""}epoxy: warning: ${text}`),
         // A start that fails reports the last cause itself.
         onDied: (died) => (isUp || options.verbose === true ? reportDeath(died, isUp) : undefined),
         // With --json, the first line must describe the cluster. Restarts before it are not printed.

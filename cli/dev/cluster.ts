@@ -16,6 +16,7 @@ import { findPrograms, findStoreProgram, type ProcessKind, type Programs, portIs
 import { type DevState, openFolder, sizeOfFolder, type Wanted, writeState } from "./state.ts";
 import { type StoreKind, storesOf } from "./stores.ts";
 import { type Died, type Supervised, supervise, type Watching } from "./supervised.ts";
+import { temporalProgramFor } from "./temporal-program.ts";
 import { type ClusterView, describe } from "./view.ts";
 import { delaysOfAdded, nextRegion, oneWayMs, type Region } from "./wan.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
@@ -24,6 +25,7 @@ export type ClusterEvents = {
   /** The progress of a datacenter, in words. Number 0 is Temporal. */
   readonly onProgress?: Say;
   readonly onRestarted?: (event: { readonly datacenter: number; readonly process: ProcessKind; readonly pid: number }) => void;
+  readonly onWarning?: (text: string) => void;
   readonly onDied?: (died: Died) => void;
 };
 export type Say = Waiting["say"];
@@ -148,7 +150,10 @@ async function start(run: Run): Promise<Supervised> {
   const tlsFolder = layout.datacenters[0]?.tlsFolder ?? null;
   if (tlsFolder !== null) writeCertificates(tlsFolder, [host, "localhost"]);
 
-  const temporal = supervise(temporalSpec(run.programs, layout), watching(run, 0, "temporal"));
+  const preferred = run.programs.temporal;
+  const program =
+    options.data === undefined ? preferred : temporalProgramFor(layout.folder, preferred, (text) => run.events.onWarning?.(text));
+  const temporal = supervise(temporalSpec({ ...run.programs, temporal: program }, layout), watching(run, 0, "temporal"));
   run.temporal = temporal;
   const peerUrls = layout.datacenters.map(peerUrl);
   for (const place of layout.datacenters) launch(run, place, run.regions && oneWayMs(run.regions, peerUrls, place.number - 1));
