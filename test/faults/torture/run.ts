@@ -6,12 +6,13 @@ import type { Api } from "../../support/api.ts";
 import { createRecorder } from "../../support/recorder.ts";
 import { eventually, scaled } from "../../support/wait.ts";
 import type { Run, Span, TortureCase } from "./case.ts";
-import { type Server, serversOf, type TortureCluster } from "./cluster.ts";
+import { serversOf, type TortureCluster } from "./cluster.ts";
 import { figuresOf } from "./figures.ts";
 import { clientTimeoutMs, readAll, startLoad, untilServed } from "./load.ts";
 import { wrongInLogs } from "./logs.ts";
 import type { Result } from "./result.ts";
 import { countersAt, gaugeAt } from "./scrape.ts";
+import { checkStartCpu, withServerStarts } from "./starts.ts";
 import { lostWrites, sameEverywhere, verify } from "./verdict.ts";
 
 /** The time allowed from the end of the last fault until every datacenter is ready. A slower run is abandoned. */
@@ -76,7 +77,9 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
     async fault(name, at, during) {
       const fromMs = performance.now();
       try {
-        await withServerStarts(cluster, during);
+        await withServerStarts(cluster, during, (pid) => {
+          if ("startCpuMsMax" in params) checkStartCpu(run, "server", pid);
+        });
       } finally {
         spans.push({ name, at, fromMs, toMs: performance.now() });
       }
@@ -177,20 +180,6 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
     ...figures,
     operations: recorder.operations,
   };
-}
-
-/**
- * Runs `during`, and waits until the servers that it has started listen. Until then they only load their code, which takes as long as
- * the machine is slow, so that time belongs to the fault and not to the recovery.
- */
-async function withServerStarts(cluster: TortureCluster, during: () => Promise<void>): Promise<void> {
-  const pidOf = ({ datacenter, index }: Server) => cluster.pid(datacenter, { server: index });
-  const before = serversOf(cluster).map(pidOf);
-  await during();
-  for (const server of serversOf(cluster).filter((each) => !before.includes(pidOf(each)))) {
-    const listens = async () => pidOf(server) === null || (await server.api.request("GET", "/healthz")).status === 200;
-    await eventually(`${server.name} listens`, 40_000, listens);
-  }
 }
 
 /** A server's commits by path, and the recoveries that it began. Empty if it does not respond. */

@@ -6,6 +6,7 @@ import type { Run, TortureCase } from "../case.ts";
 import { driverSteps } from "../failpoints/steps.ts";
 import { added, another, type JoiningMember, requestVote, untilDriverTakes, untilVotes } from "../members.ts";
 import { longestPauseMs, serving } from "../serving.ts";
+import { checkStartCpu } from "../starts.ts";
 
 /** The coordinator's datacenter: its worker changes the voters. */
 const driver = 1;
@@ -19,8 +20,8 @@ export const cases: readonly TortureCase[] = [
     what: "the worker that changes the voters is killed at each step of it, and is back after a second",
     seconds: 600,
     // From when the new worker polls Temporal until the coordinator has nothing left to do. Before that, the worker only loads its code,
-    // which takes as long as the machine is slow.
-    params: { endsWithinMs: 15_000 },
+    // for which its CPU time is bounded.
+    params: { endsWithinMs: 15_000, startCpuMsMax: 5_000 },
     timeoutMs: 10_000,
     destroysCluster: true,
     inject: driverKilled,
@@ -78,6 +79,7 @@ async function endDriverAt(run: Run, step: string, joining: JoiningMember, voter
     cluster.start(driver, "worker");
     await eventually("the new worker polls Temporal", 30_000, () => starts() > startsBefore);
     const backMs = performance.now();
+    checkStartCpu(run, "worker", cluster.pid(driver, "worker"));
     await done;
     const tookMs = Math.round(performance.now() - backMs);
     run.most(`${step}: the worker was back after, ms`, Math.round(backMs - endedMs));
