@@ -1,6 +1,6 @@
 /**
  * The replica workflow, one for each datacenter. At the coordinator's request, it transfers a snapshot from a peer, catches up, and reports
- * back. It never ends by itself.
+ * back. It runs until its replica is removed, when a server terminates it.
  */
 import {
   allHandlersFinished,
@@ -8,6 +8,7 @@ import {
   condition,
   isCancellation,
   makeContinueAsNewFunc,
+  patched,
   setCurrentDetails,
   setHandler,
   upsertSearchAttributes,
@@ -93,6 +94,14 @@ function historyIsLong(l: Learning): boolean {
   return continueAsNewSuggested || historyLength > l.timing.historyEventsMax;
 }
 
+class HistoryTooLong extends Error {}
+
+/** Called between two rounds of retries. Requests keep arriving while a step fails, and Temporal limits the signals of one run. */
+function onRoundFailed(l: Learning, error: string): void {
+  show(l, { error });
+  if (historyIsLong(l) && patched("continue-as-new-while-retrying")) throw new HistoryTooLong();
+}
+
 function handle(l: Learning): void {
   const begin = (request: messages.BeginLearning) => {
     if (!isShaped(request, { learnId: ["string"] }) || !Array.isArray(request.sources)) return;
@@ -141,14 +150,14 @@ async function learnInScope(l: Learning, request: messages.BeginLearning): Promi
       show(l, { error: error.message });
       const seen = l.wake;
       await condition(() => l.wake !== seen, l.timing.failedHoldMs, { summary: "wait before retrying a refused step" });
-    } else if (!isCancellation(error)) throw error;
+    } else if (!isCancellation(error) && !(error instanceof HistoryTooLong)) throw error;
   } finally {
     l.scope = null;
   }
 }
 
 async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, scope: CancellationScope): Promise<void> {
-  const onError = (error: string) => show(l, { error });
+  const onError = (error: string) => onRoundFailed(l, error);
   if (l.progress.stage !== "reporting") {
     if (!l.copyDone) l.copyDone = await transferSnapshot(l, learnId, sources, scope);
     if (!l.copyDone) return;
@@ -178,7 +187,7 @@ async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, 
 
 /** Transfers the snapshot in chunks. False if the run has to end first, or the transfer was cancelled. */
 async function transferSnapshot(l: Learning, learnId: string, sources: readonly number[], scope: CancellationScope): Promise<boolean> {
-  const onError = (error: string) => show(l, { error });
+  const onError = (error: string) => onRoundFailed(l, error);
   for (;;) {
     const from = l.position;
     const summary = from === null ? "start the snapshot transfer" : `continue the snapshot transfer after ${from.copied} records`;

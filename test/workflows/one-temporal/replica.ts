@@ -113,6 +113,30 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
+  test("continues as new while every source fails, and then takes a new list of sources", async () => {
+    const { seen, replica } = learner(3);
+    seen.down.add(1);
+    await withDatacenter("stuck", replica, async ({ temporal: server }) => {
+      const workflowId = messages.replicaWorkflowId("stuck", 4);
+      const historyEventsMax = 20;
+      const { firstExecutionRunId } = await temporal.client.workflow.start("replica", {
+        workflowId,
+        taskQueue: messages.taskQueueName("stuck", 4),
+        args: [{ cluster: "stuck", id: 4, timing: { historyEventsMax } }],
+      });
+      const request = (source: number) => server.workflows.beginLearning({ learnId: "a", sources: [source] as never });
+      await request(1);
+      await until("the transfer fails", () => seen.failed > 0);
+      await Promise.all(Array.from({ length: historyEventsMax }, () => request(1)));
+      const first = temporal.client.workflow.getHandle(workflowId, firstExecutionRunId);
+      await until("it has continued as new", async () => (await first.describe()).status.name === "CONTINUED_AS_NEW");
+      await recordHistory(temporal, "replica-continued", workflowId, firstExecutionRunId);
+      await request(2);
+      await until("reported", () => seen.reports.length > 0);
+      assert.deepEqual(seen.calls, ["2:", "2:1", "2:2"]);
+    });
+  });
+
   test("a malformed signal changes nothing, and blocks nothing", async () => {
     const { seen, replica } = learner(3);
     await withDatacenter("wrong-shapes", replica, async ({ temporal: server }) => {
