@@ -43,7 +43,11 @@ export async function checkTemporal(address: string, givenNamespace: string | nu
       const { serverVersion } = await connection.withDeadline(Date.now() + temporalTimeoutMs, () =>
         connection.workflowService.getSystemInfo({}),
       );
-      return [checkVersion(serverVersion), await checkSearchAttributes(connection, namespace)];
+      return [
+        checkVersion(serverVersion),
+        ...(await checkAccess(connection, namespace)),
+        await checkSearchAttributes(connection, namespace),
+      ];
     } finally {
       await connection.close();
     }
@@ -65,6 +69,15 @@ function checkVersion(version: string): Finding {
   const isTooOld = major === "1" && Number(minor) < temporalMinorMin;
   const remedy = `upgrade it to 1.${temporalMinorMin} or newer: adding a datacenter needs workflow updates, which older servers may have turned off`;
   return finding("Temporal", !isTooOld, `server ${version}`, remedy);
+}
+
+/** A denial is only a warning, because this command may run with other credentials than the workers. */
+async function checkAccess(connection: Connection, namespace: string): Promise<Finding[]> {
+  const { probeNamespace } = await import("../../server/temporal/connection.ts");
+  const error = await probeNamespace(connection, namespace, temporalTimeoutMs);
+  if (error === null) return [];
+  const fix = `check that namespace ${namespace} exists, and that the workers' API key or certificate may use it: members cannot be changed otherwise`;
+  return [finding("Temporal namespace", true, `warning: ${error}; ${fix}`, "")];
 }
 
 async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {

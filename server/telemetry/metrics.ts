@@ -172,7 +172,7 @@ function register(registry: Registry, name: string, spec: MetricSpec): Recorder 
 export function addWorkerGauges(registry: Registry, temporalIsReachable: () => boolean): void {
   new Gauge({
     name: "epoxy_temporal_reachable",
-    help: "1 while Temporal is reachable. Only workers have this metric.",
+    help: "1 while Temporal is reachable and grants access to the namespace. Only workers have this metric.",
     registers: [registry],
     collect() {
       this.set(temporalIsReachable() ? 1 : 0);

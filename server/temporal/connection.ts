@@ -114,6 +114,21 @@ export function openClient(settings: TemporalSettings, log: Logger): OpenClient 
   return { client, address: options.address, namespace, close: () => connection.close() };
 }
 
+/**
+ * Returns why the namespace cannot be used, or null if it can. GetSystemInfo would not do as a probe, because Temporal serves it without
+ * authorization.
+ */
+export async function probeNamespace(connection: Connection, namespace: string, timeoutMs: number): Promise<string | null> {
+  const describe = () => connection.workflowService.describeNamespace({ namespace });
+  try {
+    await connection.withDeadline(Date.now() + timeoutMs, () => connection.withMetadata({ "temporal-namespace": namespace }, describe));
+    return null;
+  } catch (error) {
+    // A rate limit is no outage.
+    return grpcCode(error) === GRPC.resourceExhausted ? null : describeTemporalError(error, connection.options.address);
+  }
+}
+
 /** The gRPC status code of an error, or of its cause; null when it has none. */
 export function grpcCode(error: unknown): number | null {
   return grpcError(error)?.code ?? null;

@@ -99,7 +99,7 @@ test("the server's client and the worker send Temporal's new API key", async (t)
     assert.deepEqual(await reload({ TEMPORAL_API_KEY_FILE: `${key}\n` }), []);
     await eventually(`every connection sends the ${key} key`, hangTimeoutMs, async () => {
       await client.workflowService.getClusterInfo({});
-      return ["GetClusterInfo", "PollActivityTaskQueue", "GetSystemInfo"].every((call) => seen.has(`${call} Bearer ${key}`));
+      return ["GetClusterInfo", "PollActivityTaskQueue", "DescribeNamespace"].every((call) => seen.has(`${call} Bearer ${key}`));
     });
   }
 });
