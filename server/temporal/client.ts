@@ -1,5 +1,4 @@
 /** The server's client of this datacenter's Temporal. Every call has a timeout, and reads and writes never wait for Temporal. */
-import type { Client } from "@temporalio/client";
 import { WorkflowNotFoundError } from "@temporalio/common";
 import type { Logger, Workflows } from "../../proposals/ports.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -8,10 +7,9 @@ import type { coordinator } from "../../workflows/coordinator.ts";
 import * as messages from "../../workflows/messages.ts";
 import type { replica } from "../../workflows/replica.ts";
 import type { Waiting } from "../../workflows/state.ts";
-import { systemClock } from "../clock.ts";
 import type { ReconfigurationView } from "../http/app-deps.ts";
-import { singleFlight } from "../single-flight.ts";
 import { describeTemporalError, GRPC, grpcCode, openClient, type TemporalSettings } from "./connection.ts";
+import { createCoordinatorQuery } from "./coordinator-query.ts";
 import { updateCoordinator } from "./coordinator-update.ts";
 
 /**
@@ -21,19 +19,23 @@ import { updateCoordinator } from "./coordinator-update.ts";
 const CHANGE_MS = 8_000;
 /** How often a running coordinator's workflow is checked, since an operator may have ended it. */
 const CHECK_AGAIN_MS = 10_000;
-/** How long a query is retried while the coordinator's workflow is busy with other queries. */
-const BUSY_MS = 5_000;
-const QUERY_RETRY_MS = 100;
+
+type Membership = {
+  readonly self: ReplicaId | null;
+  readonly members: { readonly coordinator: ReplicaId; readonly removed?: readonly ReplicaId[] } | null;
+  /** A replica that has missed its own removal is not among its `removed` members (RECONFIGURE step 16). */
+  readonly isRemoved?: boolean;
+};
 
 export type Temporal = {
   readonly workflows: Workflows;
   /** The state of a membership change, for `/v1/cluster`; null if the coordinator's workflow cannot be queried from here. */
   reconfiguration(): Promise<ReconfigurationView | null>;
   /**
-   * Starts this datacenter's replica workflow and, if the coordinator is here, its workflow. Call it repeatedly: it costs little when
-   * they run.
+   * Starts this datacenter's replica workflow and, if the coordinator is here, its workflow. Terminates the workflows of removed
+   * replicas. Call it repeatedly: it costs little when nothing has changed.
    */
-  ensureWorkflows(report: { readonly self: ReplicaId | null; readonly members: { readonly coordinator: ReplicaId } | null }): Promise<void>;
+  ensureWorkflows(report: Membership): Promise<void>;
   close(): Promise<void>;
 };
 
@@ -55,7 +57,7 @@ export type TemporalDeps = {
 /** Connects at the first call, and reconnects by itself. */
 export function createTemporal({ settings, self, clusterId, ownTerm, log, timeoutMs = CHANGE_MS }: TemporalDeps): Temporal {
   const open = openClient(settings, log);
-  const { client, address, namespace } = open;
+  const { client, address } = open;
   const { cluster } = settings;
 
   function me(): ReplicaId {
@@ -180,17 +182,31 @@ export function createTemporal({ settings, self, clusterId, ownTerm, log, timeou
     },
   };
 
+  const terminated = new Set<ReplicaId>();
+  /**
+   * A removed replica may have no worker left to complete its workflow, and retention applies only to closed workflows. Every server does
+   * this, because the coordinator cannot reach the Temporal of another datacenter.
+   */
+  async function terminateReplicas(ids: readonly ReplicaId[]): Promise<void> {
+    for (const id of ids.filter((each) => !terminated.has(each))) {
+      await client.workflow.getHandle(messages.replicaWorkflowId(cluster, id)).terminate(`replica ${id} was removed`).catch(unlessNotFound);
+      terminated.add(id);
+    }
+  }
+
   let hasReplicaWorkflow = false;
-  const ensureWorkflows: Temporal["ensureWorkflows"] = async ({ self: id, members }) => {
+  const ensureWorkflows: Temporal["ensureWorkflows"] = async ({ self: id, members, isRemoved }) => {
     if (id === null) return;
-    if (!hasReplicaWorkflow) await client.workflow.start<typeof replica>("replica", replicaStart(id));
+    const removed = [...(members?.removed ?? []), ...(isRemoved === true ? [id] : [])];
+    if (!hasReplicaWorkflow && !removed.includes(id)) await client.workflow.start<typeof replica>("replica", replicaStart(id));
     hasReplicaWorkflow = true;
     if (members?.coordinator === id) await ensureCoordinator(id);
     else if (members !== null) await notifyFormer();
+    await terminateReplicas(removed);
   };
   return {
     workflows,
-    reconfiguration: singleFlight(() => queryReconfiguration(client, settings, namespace)),
+    reconfiguration: createCoordinatorQuery(open, settings),
     ensureWorkflows: (report) => explained(ensureWorkflows(report)),
     close: open.close,
   };
@@ -205,44 +221,3 @@ function unlessNotFound(error: unknown): undefined {
   if (!(error instanceof WorkflowNotFoundError)) throw error;
   return undefined;
 }
-
-async function queryReconfiguration(
-  client: Client,
-  settings: TemporalSettings,
-  namespace: string,
-  endMs = performance.now() + BUSY_MS,
-): Promise<ReconfigurationView | null> {
-  const { cluster, uiUrl } = settings;
-  const workflowId = messages.coordinatorWorkflowId(cluster);
-  const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
-  try {
-    const { generation, phase, since, detail, replicas } = await handle.query(messages.reconfiguration);
-    const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
-    const workflowUrl =
-      base === undefined ? null : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
-    return { generation, phase: phase === "freezing" ? await finerPhase(handle) : phase, since, detail, workflowUrl, replicas };
-  } catch (error) {
-    // Temporal refuses a query while another one waits for the next workflow task.
-    if (grpcCode(error) === GRPC.resourceExhausted && performance.now() < endMs) {
-      await systemClock.sleep(QUERY_RETRY_MS);
-      return queryReconfiguration(client, settings, namespace, endMs);
-    }
-    // Temporal is down, or the workflow has not started or has no worker. The caller then shows the cluster without this state.
-    return null;
-  }
-}
-
-/** The steps from freeze to activate are one activity, so the workflow cannot distinguish them. The activity's heartbeats name the step. */
-async function finerPhase(handle: { describe(): Promise<{ raw: { pendingActivities?: PendingActivity[] | null } }> }): Promise<string> {
-  const { raw } = await handle.describe();
-  const activity = raw.pendingActivities?.find((a) => a.activityType?.name === "changeVoters");
-  const data = activity?.heartbeatDetails?.payloads?.[0]?.data;
-  if (data === null || data === undefined) return "freezing";
-  const { phase } = JSON.parse(Buffer.from(data).toString("utf8")) as { phase?: string };
-  return phase ?? "freezing";
-}
-
-type PendingActivity = {
-  activityType?: { name?: string | null } | null;
-  heartbeatDetails?: { payloads?: { data?: Uint8Array | null }[] | null } | null;
-};

@@ -11,7 +11,7 @@ import { steadyClock } from "../support/steady-clock.ts";
 
 const headers = { authorization: `Bearer ${adminToken}` };
 
-test("an overview costs at most one query, a settled state is reused for ten seconds, and /v1/cluster is never cached", async (t) => {
+test("an overview costs at most one query, a settled state is reused for ten seconds, and /v1/cluster is never stale", async (t) => {
   const temporal = { queries: 0, phase: "settled" };
   let nowMs = 0;
   const { cluster, places } = await servedCluster(t, {

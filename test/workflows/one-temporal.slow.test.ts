@@ -6,6 +6,7 @@
 import "./one-temporal/clock-check.ts";
 import "./one-temporal/replica.ts";
 import "./one-temporal/demotion.ts";
+import "./one-temporal/server-client.ts";
 import "./one-temporal/names.ts";
 import "./one-temporal/bootstrap.ts";
 import "./one-temporal/coordinator.ts";
