@@ -232,7 +232,7 @@ function spare(cluster: Cluster, { chain, mirrors }: Ledger): number {
   return Math.min(...left, thresholds(Math.max(1, Math.min(9, wanted.length))).f - wanted.filter((datacenter) => datacenter.lost).length);
 }
 
-function lose(world: World, datacenter: SimDatacenter): void {
+export function lose(world: World, datacenter: SimDatacenter): void {
   datacenter.lost = true;
   for (const process of running(datacenter, "any")) process.kill("its datacenter is lost");
   world.trace.line([], () => `datacenter ${datacenter.number} is lost for good`);
@@ -243,7 +243,7 @@ function lose(world: World, datacenter: SimDatacenter): void {
  * A voter can be lost after it has passed the check of RECONFIGURE step 3a, and before the next epoch is decided. If that epoch then has
  * no quorum, the loss exceeds what it tolerates, and becomes a crash. An older loss stays, so that a missing check is still found.
  */
-function undoFatalLosses({ world, cluster, ledger }: FaultDeps, { lostAtMs }: State): void {
+export function undoFatalLosses({ world, cluster, ledger }: Omit<FaultDeps, "faults">, { lostAtMs }: Pick<State, "lostAtMs">): void {
   const voters = ledger.chain.at(-1)?.voters ?? [];
   const lost = [...lostAtMs].filter(([{ number }]) => voters.some((id) => id === ledger.mirrors.get(number)?.replica?.self));
   if (voters.length - lost.length >= thresholds(voters.length).slow) return;

@@ -19,7 +19,7 @@ const CACHED_MS = 10_000;
  * every accepted change. So a client reads its own change, whether it was sent through this server, another one or Temporal.
  */
 export function createCoordinatorQuery(
-  { client, namespace }: Pick<OpenClient, "client" | "namespace">,
+  { client, namespace }: OpenClient,
   settings: TemporalSettings,
   clock: Pick<Clock, "monotonicMs"> = systemClock,
 ): () => Promise<ReconfigurationView | null> {

@@ -52,10 +52,6 @@ test("the final write has time for the slow path to the farthest voter, while fo
   assert.equal((await runSeed({ seed: 301_052 })).violation, null);
 });
 
-test("a voter that is lost just before an epoch of two voters is decided returns", async () => {
-  assert.equal((await runSeed({ seed: 304_748 })).violation, null);
-});
-
 test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 --load`, async (t) => {
   const { code, output } = await runNode(["--max-semi-space-size=64", "sim/main.ts", ...t.name.split(" ").slice(4)]);
   assert.equal(code, 0, output);

@@ -1,6 +1,7 @@
 /** Changes of the voters, with the real planner on simulated replicas. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { lose, undoFatalLosses } from "../../sim/faults.ts";
 import { pauseAllowedMs } from "../faults/torture/serving.ts";
 import { play, type Stage } from "./stage.ts";
 
@@ -50,6 +51,17 @@ test("1a: a deliberate shrink to one voter takes one epoch", () =>
     stage.cluster.desired.wanted.set(2, { voter: false });
     stage.cluster.desired.wanted.delete(3);
     assert.deepEqual(await reconfigure(stage), [[1]]);
+  }));
+
+test("the simulator brings back a voter that is lost just before an epoch of two voters is decided", () =>
+  play("fatal loss", async (stage) => {
+    stage.cluster.desired.wanted.delete(3);
+    const epochs = reconfigure(stage);
+    for (let ms = 0; ms < 10_000 && !stage.mirrors().some(({ replica }) => replica?.frozen); ms++) await stage.pass(1);
+    lose(stage.world, stage.datacenter(2));
+    const lostAtMs = new Map([[stage.datacenter(2), stage.world.schedule.nowMs()]]);
+    stage.ledger.onLink = () => undoFatalLosses(stage, { lostAtMs });
+    assert.deepEqual([await epochs, stage.datacenter(2).lost], [[[1, 2]], false]);
   }));
 
 test("writes pause for at most eight round trips and 500 ms, while three voters grow to seven and shrink again", (t) =>

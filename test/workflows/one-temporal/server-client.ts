@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createTemporal } from "../../../server/temporal/client.ts";
+import { openClient } from "../../../server/temporal/connection.ts";
 import { createCoordinatorQuery } from "../../../server/temporal/coordinator-query.ts";
 import { replicaWorkflowId } from "../../../workflows/messages.ts";
 import { until } from "../../support/wait.ts";
@@ -13,8 +14,10 @@ const settingsOf = (cluster: string) => ({ cluster, address: temporal.address, n
 test("polling a settled cluster costs one query in ten seconds, and a change that was sent elsewhere shows at once", (t) =>
   withCoordinator([1, 2, 3], "polled", { refreshMs: 3_600_000 }, async ({ name, cluster, handle, update, settled }) => {
     let nowMs = 0;
-    const query = createCoordinatorQuery({ client: temporal.client, namespace: "default" }, settingsOf(name), { monotonicMs: () => nowMs });
-    const { mock } = t.mock.method(temporal.client.workflowService, "queryWorkflow");
+    const open = openClient(settingsOf(name), log);
+    t.after(open.close);
+    const query = createCoordinatorQuery(open, settingsOf(name), { monotonicMs: () => nowMs });
+    const { mock } = t.mock.method(open.client.workflowService, "queryWorkflow");
     const untilCached = () =>
       until("the state is cached", async () => {
         mock.resetCalls();
