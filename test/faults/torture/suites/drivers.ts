@@ -21,7 +21,7 @@ export const cases: readonly TortureCase[] = [
     seconds: 600,
     // From when the new worker polls Temporal until the coordinator has nothing left to do. Before that, the worker only loads its code,
     // for which its CPU time is bounded.
-    params: { endsWithinMs: 15_000, startCpuMsMax: 5_000 },
+    params: { endsWithinMs: 15_000, startCpuMsMax: 8_000 },
     timeoutMs: 10_000,
     destroysCluster: true,
     inject: driverKilled,

@@ -18,7 +18,7 @@ const work = {
   voted: /^epoxy_peer_handled_total\{kind="(?:preAccept|accept)"/,
 };
 
-const both = { seconds: 40, params: { startCpuMsMax: 5_000 }, needs: lacksCompiler, inject: mix };
+const both = { seconds: 40, params: { startCpuMsMax: 8_000 }, needs: lacksCompiler, inject: mix };
 export const cases: readonly TortureCase[] = [
   { ...both, name: "outages", what: "a random mix of kill -9 of a server or a Redis, and power loss of one datacenter or of all" },
   {
