@@ -77,7 +77,7 @@ async function checkAccess(connection: Connection, namespace: string): Promise<F
   const error = await probeNamespace(connection, namespace, temporalTimeoutMs);
   if (error === null) return [];
   const fix = `check that namespace ${namespace} exists, and that the workers' API key or certificate may use it: members cannot be changed otherwise`;
-  return [finding("Temporal namespace", true, `warning: ${error}; ${fix}`, "")];
+  return [{ check: "Temporal namespace", ok: true, found: error, fix, warning: true }];
 }
 
 async function checkSearchAttributes(connection: Connection, namespace: string): Promise<Finding> {

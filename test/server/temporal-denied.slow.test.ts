@@ -47,7 +47,7 @@ test("the worker and doctor report a denial, and the worker recovers when it end
   await until("the denial is logged", () => errors.includes(denial));
   assert.equal(reports.at(-1), false);
   const access = (await checkTemporal(address, "default")).find(({ check }) => check === "Temporal namespace");
-  assert.ok(access.ok && access.found.includes(denial), JSON.stringify(access));
+  assert.deepEqual([access.ok, access.warning, access.found], [true, true, denial]);
 
   isDenied = false;
   await until("Temporal counts as reachable again", () => reports.at(-1) === true);
