@@ -34,13 +34,14 @@ export async function virtualGateway(t, client, options = {}) {
   const agent = virtualAgent(runtime);
   const sent = [];
   const hooks = [];
+  let holdOf = () => false;
   const dispatch = (request, progress) => {
     const text = `${request.url} ${Buffer.from(request.body ?? "")}`;
     sent.push(text);
     const at = hooks.findIndex(({ pattern }) => pattern.test(text));
-    if (at < 0) return agent.dispatch(request, progress);
-    const [{ action }] = hooks.splice(at, 1);
-    void action(request).then(() => agent.dispatch(request, progress));
+    const held = at < 0 ? holdOf(text, request) : hooks.splice(at, 1)[0].action(request);
+    if (held === false) return agent.dispatch(request, progress);
+    void held.then(() => agent.dispatch(request, progress));
     return () => {};
   };
   const settings = { client, log: pino({ level: "silent" }), datacenter: "dc1", node: "here", ...options };
@@ -58,6 +59,8 @@ export async function virtualGateway(t, client, options = {}) {
     sent,
     /** Holds the next matching request to Epoxy until `action` is done. */
     before: (pattern, action) => hooks.push({ pattern, action }),
+    /** Holds each request to Epoxy for which `hook` returns a promise instead of false. */
+    beforeEach: (hook) => (holdOf = hook),
     withHeaders: (headers) => callerOf(host.url, headers),
   };
 }

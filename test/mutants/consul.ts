@@ -141,7 +141,7 @@ export const consul: readonly Mutant[] = [
     "consul/cluster/transact.ts",
     "withLiveHolders(epoxy, states, mode, passedMs)",
     "Promise.resolve(states)",
-    "consul/ended-sessions: outlasts",
+    "windows/gateway-sessions.slow: expiry, which deletes",
   ),
   mutant(
     "Consul: a write does not check the session of the key's holder",

@@ -15,8 +15,8 @@ export type Operation<Fixture> = {
   /** Waits for the background work that could still delete a key. */
   settle(): Promise<void>;
 };
-/** Resolves to whether the write was acknowledged. False means that it was refused, and changed nothing. */
-export type Rival<Fixture> = (fixture: Fixture, datacenter: number) => Promise<boolean>;
+/** Resolves to whether the write was acknowledged. False means that it was refused, and changed nothing. A text is its response. */
+export type Rival<Fixture> = (fixture: Fixture, datacenter: number) => Promise<boolean | string>;
 
 /** The caller was told of a refusal, or of a partial result. */
 export const TOLD = "refused or partial";
@@ -61,10 +61,10 @@ export async function checkWindows<Fixture>(operation: Operation<Fixture>, rival
 /** When the rival runs. A number is the step that waits for it. */
 type When = "before" | "after" | "instead" | number;
 
-async function execute<Fixture>(operation: Operation<Fixture>, rival: (fixture: Fixture) => Promise<boolean>, when: When) {
+async function execute<Fixture>(operation: Operation<Fixture>, rival: (fixture: Fixture) => Promise<boolean | string>, when: When) {
   const steps: string[] = [];
   let isOperating = false;
-  let written: Promise<boolean> | undefined;
+  let written: Promise<boolean | string> | undefined;
   const fixture = await operation.prepare({
     prefix: `run${++runs}/`,
     async step(name) {
