@@ -35,12 +35,14 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   const progress = (deleted: number) => {
     if (io().stderr.isTTY) note(`${deleted} keys deleted`);
   };
-  const deleted = await client.deletePrefix(prefix, { progress }).catch((error: unknown) => {
+  let skipped = 0;
+  const deleted = await client.deletePrefix(prefix, { progress, onSkipped: (count) => (skipped += count) }).catch((error: unknown) => {
     // A later page was rejected, so a rerun would fail too. This is a plain error, without the exit code that suggests a retry.
     const isRejected = error instanceof RequestError && exitCodeOf(error.cause) === exit.error && error.outcome === "unknown";
     throw isRejected ? new CommandError(error.message, exit.error, { cause: error }) : error;
   });
-  if (asJson) json({ deleted });
+  if (skipped > 0) note(`Not deleted: ${skipped} of the keys, which other clients wrote meanwhile. Run the command again to delete them.`);
+  if (asJson) json(skipped > 0 ? { deleted, skipped } : { deleted });
   else line(`ok, ${deleted} keys deleted`);
   return exit.done;
 }

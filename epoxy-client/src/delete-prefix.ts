@@ -9,11 +9,13 @@ import type { CommandJson, ListResponse } from "./types.ts";
 export type DeletePrefixOptions = CallOptions & {
   /** Called after each page with the number of keys that are deleted so far. */
   readonly progress?: ((deleted: number) => void) | undefined;
+  /** Called with the number of keys of a page that stay, because they were written after they were listed. */
+  readonly onSkipped?: ((count: number) => void) | undefined;
 };
 type Page = { readonly prefix: Bytes | WireBytes; readonly limit: string; readonly cursor: string | undefined };
-type Deleted = { readonly deleted: number; readonly cursor: string | null };
+type Deleted = { readonly deleted: number; readonly skipped?: number; readonly cursor: string | null };
 
-const deleteNames: Names<DeletePrefixOptions> = { ...callNames, progress: true };
+const deleteNames: Names<DeletePrefixOptions> = { ...callNames, progress: true, onSkipped: true };
 /** The most commands of a proposal. */
 const limit = "512";
 
@@ -34,6 +36,7 @@ export function createDeletePrefix(invoke: Invoke) {
         const page: Deleted = await deletePage(invoke, { prefix, limit, cursor }, callOptionsOf(options));
         deleted += page.deleted;
         cursor = page.cursor;
+        if (page.skipped) options.onSkipped?.(page.skipped);
         options.progress?.(deleted);
       }
     } catch (error) {
@@ -62,7 +65,8 @@ async function listAndDelete(invoke: Invoke, page: Page, options: CallOptions): 
   if (entries.length === 0) return { deleted: 0, cursor };
   const deletes = entries.map(({ key, version }): CommandJson => ({ kind: "checkAndSet", key, expectVersion: version, newValue: null }));
   const { results } = await createCommands(invoke).propose(deletes, options);
-  return { deleted: results.filter(({ ok }) => ok).length, cursor };
+  const skipped = results.filter((result) => "current" in result && result.current !== null).length;
+  return { deleted: results.filter(({ ok }) => ok).length, skipped, cursor };
 }
 
 function withCount(error: RequestError, deleted: number): RequestError {

@@ -12,7 +12,7 @@ import type { CommandJson } from "./types.ts";
 export type Selection = {
   readonly name: WireBytes;
   readonly isPrefix: boolean;
-  /** Leaves out the keys that were deleted before this time, by the datacenter's clock. */
+  /** Leaves out the keys whose deletion was proposed before this time. */
   readonly sinceMs?: number | undefined;
   /** `linearizable` includes every delete that was acknowledged before, in any datacenter. */
   readonly read: "local" | "linearizable";

@@ -34,7 +34,14 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
   const isConfirmed = (typed === name || typed === prefix) && (count.data ?? 0) > 0;
   const remove = async (): Promise<void> => {
     setDeleted(0);
-    onDone(`Deleted ${plural(await session.client.deletePrefix(prefix, { signal: closed, progress: setDeleted }), "key")}.`);
+    let skipped = 0;
+    const total = await session.client.deletePrefix(prefix, {
+      signal: closed,
+      progress: setDeleted,
+      onSkipped: (more) => (skipped += more),
+    });
+    const kept = skipped === 0 ? "" : ` Kept ${plural(skipped, "key")} that other clients wrote meanwhile.`;
+    onDone(`Deleted ${plural(total, "key")}.${kept}`);
   };
   const submit = (
     <button type="submit" class="danger" disabled={!isConfirmed || isBusy}>
