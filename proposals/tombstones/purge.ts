@@ -65,7 +65,7 @@ async function beginDay(ctx: Context, parts: Dependencies, present: PurgeState, 
 }
 
 /** Step 8. */
-async function purgeOld(ctx: Context, parts: Dependencies, present: PurgeState): Promise<void> {
+export async function purgeOld(ctx: Context, parts: Dependencies, present: PurgeState): Promise<void> {
   let count = 0;
   for await (const tombstones of scanTombstones(ctx, ctx.limits.purgeSleepFactor)) {
     const old = tombstones.filter(({ day, version }) => day < present.day - 1 && version <= present.floor);

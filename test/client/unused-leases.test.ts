@@ -79,7 +79,9 @@ test("step 14: a learner gets the attachments that a lease counts during its sna
   await cluster.join(4);
   const recordsAt = (datacenter) => cluster.process(datacenter).store.read("lease", leases);
   for (let cursor = "", done = false, isChanged = false; !done; ) {
-    ({ cursor, done } = await cluster.replica(4).learnPage({ source: 1, cursor }));
+    const page = await cluster.replica(4).learnPage({ source: 1, cursor });
+    assert.equal(page.problem, undefined);
+    ({ cursor, done } = page);
     if (isChanged || (await recordsAt(4)).every((record) => record === null)) continue;
     for (const lease of leases) await client.revokeLease(lease, { ifUnused: true }).then(() => client.put(lease, "v", { lease }));
     isChanged = true;

@@ -136,11 +136,25 @@ export const leases: readonly Mutant[] = [
     "proposals/long-leases: a count survives a crash",
   ),
   mutant(
-    "long leases: a release does not wait for attachments",
+    "unused leases: a release revokes unconditionally",
     "proposals/leases/unused.ts",
-    "await propose({ commands, idempotencyKey: null, timeoutMs });",
+    '{ kind: "releaseLease", lease, renewals: renewals ?? state.renewals, attachments: state.attachments }',
+    '{ kind: "endLease", lease, renewals: renewals ?? null }',
+    "windows/server.slow: the release of a lease",
+  ),
+  mutant(
+    "unused leases: a release reads the record after the index",
+    "proposals/leases/unused.ts",
+    "await cluster.assertHasData();",
+    'Object.assign(states, await store.read("lease", leases));',
+    "windows/server.slow: the release of a lease",
+  ),
+  mutant(
+    "unused leases: a learner ignores later attachments",
+    "protocol/leases.ts",
+    " || (a.attachments ?? -1) > (b.attachments ?? -1)",
     "",
-    "proposals/long-leases: step 29",
+    "client/unused-leases: step 14",
   ),
   mutant(
     "long leases: a lease is released before its key can be written",

@@ -8,6 +8,8 @@ export type Run = { readonly prefix: string; step(name: string): Promise<void> }
 export type Operation<Fixture> = {
   /** Writes the keys that the operation and its rivals find. */
   prepare(run: Run): Promise<Fixture>;
+  /** For an operation that also cleans up, apart from its own effect: an equivalent start, with nothing to clean up. */
+  prepareClean?(run: Run): Promise<Fixture>;
   /** Resolves to what the caller learns, or to `TOLD`, once the operation has taken its last step. */
   operate(fixture: Fixture): Promise<unknown>;
   /** The final state, without the names and ids that differ between runs. Each field is compared by itself. */
@@ -30,10 +32,14 @@ export async function checkWindows<Fixture>(operation: Operation<Fixture>, rival
   const faults: string[] = [];
   let count = 0;
   const alone = await execute(operation, async () => false, "after");
-  assert.ok(alone.steps.length > 1, "the operation has several steps");
+  assert.ok(alone.steps.length > 1 && alone.result !== TOLD, "without a rival, the operation completes in several steps");
   for (const [name, rival] of Object.entries(rivals)) {
-    const at = (datacenter: number, when: When) => execute(operation, (fixture) => rival(fixture, datacenter), when);
-    const [first, last, only] = [await at(1, "before"), await at(1, "after"), await at(1, "instead")];
+    const at = (datacenter: number, when: When, prepare = operation.prepare) =>
+      execute({ ...operation, prepare }, (fixture) => rival(fixture, datacenter), when);
+    const serials = [alone];
+    for (const prepare of [operation.prepare, operation.prepareClean].filter(Boolean))
+      for (const when of ["before", "after", "instead"] as const) serials.push(await at(1, when, prepare));
+    const [, first, last] = serials;
     const interleaved = [];
     for (const datacenter of RIVAL_DATACENTERS)
       for (const step of alone.steps.keys()) {
@@ -41,9 +47,9 @@ export async function checkWindows<Fixture>(operation: Operation<Fixture>, rival
         interleaved.push(Object.assign(run, { name: `${name} at datacenter ${datacenter}, before step ${step} (${run.steps[step]})` }));
       }
     await operation.settle();
-    for (const run of [alone, first, last, only, ...interleaved]) run.state ??= await operation.observe(run.fixture);
+    for (const run of [...serials, ...interleaved]) run.state ??= await operation.observe(run.fixture);
     for (const run of interleaved) {
-      const allowed = [first, last, alone, only].filter(
+      const allowed = serials.filter(
         (serial) => serial.isAcknowledged === run.isAcknowledged && (run.result === TOLD || isDeepStrictEqual(serial.result, run.result)),
       );
       for (const key of new Set([run, first, last].flatMap(({ state }) => Object.keys(state))))

@@ -1,0 +1,57 @@
+/** The operations that a server takes in several steps. */
+import { purgeOld } from "../../proposals/tombstones/purge.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
+import { TOLD } from "./interleave.ts";
+import { testWindows } from "./keys.ts";
+
+const { sleep } = virtualClock;
+const inServer = true;
+const detach = ({ client, key }) => client.put(key, "1");
+
+testWindows("the release of a lease", {
+  inServer,
+  ttlMs: 3_600_000,
+  prepare: detach,
+  operate: async ({ client, lease }) => void (await client.revokeLease(lease, { ifUnused: true })),
+});
+
+testWindows("the sweep of unused leases", {
+  inServer,
+  limits: { unusedLeaseMs: 600, leaseRescanMs: 0, leaseCheckMs: 250 },
+  prepare: detach,
+  operate: () => sleep(2_000),
+});
+
+testWindows("the revocation of a lease", { inServer, operate: async ({ client, lease }) => void (await client.revokeLease(lease)) });
+
+testWindows("the expiry of a lease", {
+  inServer,
+  ttlMs: 200,
+  limits: { leaseTtlMsMin: 200, leaseGraceMs: 0 },
+  operate: () => sleep(1_500),
+});
+
+testWindows("the delete of a prefix", {
+  inServer,
+  prepare: ({ client, prefix }) => client.put(`${prefix}from/b`, "1"),
+  async operate({ client, prefix }) {
+    let result = "done";
+    await client.deletePrefix(prefix, { onSkipped: () => (result = TOLD) });
+    return result;
+  },
+});
+
+// It begins at TOMBSTONES step 8, since the days before it would take most of the test's time.
+testWindows("the purge of tombstones", {
+  inServer,
+  async prepare({ cluster, client, key }) {
+    const replica = cluster.replica(1);
+    if (!replica.report().forgetting) await replica.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
+    await client.delete(key);
+  },
+  operate({ cluster }) {
+    const { replica, store } = cluster.process(1);
+    const ctx = { store, clock: virtualClock, limits: cluster.limits, stop: new AbortController(), log: { info() {} } };
+    return purgeOld(ctx, replica, { day: 2, floor: 100 });
+  },
+});
