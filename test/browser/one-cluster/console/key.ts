@@ -197,7 +197,7 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
     // An idempotency key that names its hour is timestamped with the start of that hour.
     await client.put(key, "value 26.", { idempotencyKey: `${Math.floor(Date.now() / 3_600_000)}\tcounter` });
     await shown.sees("value 26.");
-    assert.match(await shown.page.$eval("[data-label=Time]", (cell) => cell.textContent), /^[\d-]+ \d\d:\d\d–\d\d:\d\d \S+$/);
+    assert.match(await shown.page.$eval("[data-label=Time]", (cell) => cell.textContent), /^[\d-]+ \d\d:\d\d:\d\d \S+$/);
     assert.equal((await shown.page.$$("main tbody tr")).length, 26);
   });
 
