@@ -5,6 +5,7 @@
  *   --test-tools   also installs what `npm run test:slow` uses: PostgreSQL, PgBouncer, Patroni, Helm, Compose, Consul, OpenTofu,
  *                  Traefik, actionlint, and with apt-get Chromium, nginx, Apache, promtool, zsh and curl
  */
+import { setMaxListeners } from "node:events";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -103,6 +104,8 @@ function describe({ what, how, causes }) {
  */
 async function interruptibly(work) {
   const stop = new AbortController();
+  // Each concurrent installation listens, and Node warns above ten.
+  setMaxListeners(0, stop.signal);
   const progress = createProgress(process.stderr);
   const signals = /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"]);
   /** @param {NodeJS.Signals} signal */

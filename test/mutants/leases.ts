@@ -12,8 +12,8 @@ export const leases: readonly Mutant[] = [
   mutant(
     "a lease gets an id that another one had",
     "proposals/leases/leases.ts",
-    "random.id().slice(CLUSTER_DIGITS)",
-    '"0".repeat(24)',
+    "parts.random.id()",
+    '"0".repeat(32)',
     "sim/leases.slow: H6",
   ),
   mutant(

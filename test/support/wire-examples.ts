@@ -282,7 +282,7 @@ export const purgeReplies: readonly PeerReply[] = [
   },
 ];
 /** Of format 8 of the cluster. */
-const releases = [null, 2].map((attachments) => ({ kind: "releaseLease", lease, renewals: 1, attachments }));
+const releases = [null, 2].map((attachments) => ({ kind: "releaseLease", lease, renewals: 1, attachments }) as const);
 const countingLease = { ttlMs: 15_000, renewals: 1, attachments: 2 };
 export const releaseRequest: PeerRequest = { ...leaseRequest, value: { seq: 1, entries: [{ commands: releases, idempotency: null }] } };
 export const releaseChange: Change = { instance: id(1, 1010), writes: [{ kind: "lease", id: lease, record: countingLease }] };
