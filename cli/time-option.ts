@@ -8,9 +8,10 @@ const UNITS = { milliseconds: "ms", seconds: "s", days: "d" } as const;
 export function durationOf(name: string, text: string, min: number, max: number, unit: keyof typeof UNITS = "seconds"): number {
   const value = (parseDuration(text, UNITS[unit]) ?? Number.NaN) / UNIT_MS[UNITS[unit]];
   if (value >= min && value <= max) return value;
-  throw new UsageError(
-    `${name} must be a duration from ${min} to ${max} ${unit}, not ${JSON.stringify(text)}. Give a number of ${unit}, or add a unit: ms, s, m, h, d or w`,
-  );
+  const advice = Number.isNaN(value)
+    ? `Give a number of ${unit}, or add a unit: ms, s, m, h, d or w. Put larger units first, as in 1h30m`
+    : `Give a ${value > max ? "shorter" : "longer"} one${Number.isNaN(Number(text)) ? "" : ", or add a unit: ms, s, m, h, d or w"}`;
+  throw new UsageError(`${name} must be a duration from ${min} to ${max} ${unit}, not ${JSON.stringify(text)}. ${advice}`);
 }
 
 /** An option whose default unit is seconds, in the whole milliseconds that the client takes. @throws UsageError */

@@ -144,7 +144,7 @@ function registerMembers(program: Command): void {
     .action(async (...all) => (await import("./members.ts")).rejoin(...all));
   withClientOptions(members.command("set <file>"))
     .description(
-      'set the whole list of datacenters from a JSON file: {"replicas":[{"name","peerUrl","apiUrl"}…],"expectedGeneration"?}, or the edited output of `epoxy members --json`',
+      'set the whole list of datacenters from a JSON file: {"replicas":[{"name","peerUrl","apiUrl","voter"?}…],"expectedGeneration"?}, or the edited output of `epoxy members --json`. "voter":false makes a learner and "voter":true a voter; "status" has no effect',
     )
     .option("--wait", untilSettled)
     .addHelpText(

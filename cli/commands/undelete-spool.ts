@@ -40,7 +40,8 @@ export function openFileSpool(name: string, note: (text: string) => void): Spool
       for (const folder of [...writable]) {
         try {
           const path = writeDurably(folder, JSON.stringify(batch));
-          if (announced !== folder) note(`The values are kept in ${folder} until they are restored.`);
+          if (announced !== folder)
+            note(`The values are kept in ${folder}, unencrypted, until they are restored. After an interruption, run the command again.`);
           announced = folder;
           return path;
         } catch (error) {
