@@ -35,8 +35,10 @@ type Leases = Record<"renewLease" | "revokeLease", (id: string, options: RevokeO
 /** Servers up to 0.3.0 lack `canRelease`. Their release can delete a key that is attached meanwhile. */
 type Granted = { readonly id: string; readonly canRelease?: boolean };
 
-/** Every retry of the request is refused in the same way, so none needs its lease. */
-const finalRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused", "badRequest", "tooLarge", "forbidden"]);
+/** The cluster has recorded another outcome for the idempotency key, so no call has written the key with this lease. */
+const recordedRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused"]);
+/** No retry needs the lease. But another endpoint, or another token, may have let an earlier call write the key. */
+const finalRefusals: ReadonlySet<string> = new Set([...recordedRefusals, "badRequest", "tooLarge", "forbidden"]);
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
 const releaseMs = 3_000;
@@ -113,7 +115,8 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
       if (error.code === "leaseNotFound") continue;
       // Without an idempotency key the lease is private to this call. With one, an earlier call may have written a key with it.
       if (derived === undefined) await revokeUnused(leases, lease, left());
-      else if (finalRefusals.has(error.code)) await revokeUnused(leases, lease, { ...left(), ifUnused: canRelease });
+      else if ((canRelease ? finalRefusals : recordedRefusals).has(error.code))
+        await revokeUnused(leases, lease, { ...left(), ifUnused: canRelease });
       throw error;
     }
   }

@@ -1,6 +1,7 @@
 /** The release of unused leases, and the limits that it serves (spec/LEASES.md steps 29 and 30), through the client and the routes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { createRng } from "../../sim/random.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -122,4 +123,20 @@ for (const reason of [undefined, "busyKeys"])
     for (let i = 0; i < 12; i++) await codeOf(client.put("k", "v"));
     assert.equal(await client.renewLease("a"), true);
     assert.equal(await codeOf(client.revokeLease("a")), reason === undefined ? "overloaded" : "none");
+  });
+
+for (const newestFormat of [7, 8])
+  test(`in format ${newestFormat}, the refusal of a retried put keeps the key that the first call wrote`, async (t) => {
+    let refuses = false;
+    const limitBodies = (app) =>
+      app.addHook("preHandler", async ({ url }) => {
+        if (refuses && url === "/v1/proposals") throw new EpoxyError("tooLarge", "this endpoint takes smaller bodies");
+      });
+    const { cluster, urlOf } = await virtualDatacenters(t, {}, limitBodies, { newestFormat });
+    const client = virtualClient(t, { endpoints: [urlOf(1)] });
+    const put = (idempotencyKey) => codeOf(client.put("k", "v", { ttlMs: DAY_MS, ifAbsent: true, idempotencyKey }));
+    assert.deepEqual([await put("first"), await put("second")], ["none", "preconditionFailed"]);
+    refuses = true;
+    assert.equal(await put("first"), "tooLarge");
+    assert.deepEqual([(await client.get("k"))?.value, (await cluster.replica(1).leases(null, 10)).entries.length], ["v", 1]);
   });
