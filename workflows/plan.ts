@@ -89,7 +89,9 @@ export function neededVoters(state: Plannable, promotions: number = blockedPromo
   const wanted = desired.wanted.filter((w) => w.voter);
   const voters = view.members.members.map((m) => m.id).filter((id) => view.voters.includes(id));
   const outgoing = voters.filter((id) => !wanted.some((w) => w.id === id) && awaited(state, id).length === 0);
-  const shortfall = wanted.length - (voters.length - outgoing.length + promotions);
+  // A voter that is being replaced stands in for its replacement only while it is reachable.
+  const staying = voters.filter((id) => !outgoing.includes(id) && (isWanted(desired, id) || isReachable(view, id)));
+  const shortfall = wanted.length - (staying.length + promotions);
   const rank = (id: number) => (id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2);
   const candidates = outgoing.filter((id) => isWanted(desired, id) || isReachable(view, id));
   return candidates.sort((a, b) => rank(a) - rank(b)).slice(0, Math.max(0, shortfall));

@@ -25,6 +25,16 @@ test("only the surplus steps down: an unreachable voter first, and the coordinat
   assert.deepEqual(neededVoters(requested({ voters: [1, 2, 3, 4, 5] }, ["setReplicas", { replicas }])), [1]);
 });
 
+test("a healthy voter does not step down in favor of an unreachable one that is being replaced", () => {
+  const requests = [
+    ["replaceReplica", { id: 2, by: newMember(6) }],
+    ["removeReplica", { id: 3 }],
+  ];
+  assert.equal(plannedVoters(requested({ down: [2] }, ...requests), [], [3]), null);
+  assert.equal(plannedVoters(requested({ voters: [1, 2, 3, 4], down: [2] }, ...requests), [], [3]), null);
+  assert.deepEqual(plannedVoters(requested({ voters: [1, 2, 3, 4] }, ...requests), [], [3]), [1, 2, 4]);
+});
+
 test("a rejoin removes the lost voter without waiting for its successor", () => {
   const state = requested({ down: [3] }, ["removeReplica", { id: 3 }], ["addReplica", newMember(3)]);
   assert.deepEqual([nextStep(state, "x3")?.kind, plannedVoters(state, [], [3])], ["markLeaving", [1, 2]]);
