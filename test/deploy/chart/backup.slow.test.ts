@@ -1,7 +1,9 @@
 /** The script of the chart's CronJob, with the real command. */
 import assert from "node:assert/strict";
-import { execFile, spawnSync } from "node:child_process";
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { copyFileSync, mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
 import { test } from "node:test";
 import { launcher } from "../../../cli/package-root.ts";
@@ -9,8 +11,10 @@ import { freeUrl } from "../../cli/api-stub.ts";
 import { laggingCluster, runAt } from "../../cli/lagging-cluster.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { adminToken, servedCluster } from "../../support/served-cluster.ts";
+import { until } from "../../support/wait.ts";
 
-const script = `epoxy() { "$NODE" "$LAUNCHER" "$@"; }\n${textOf("deploy/helm/epoxy/files/backup.sh")}`;
+const script = `epoxy() { exec "$NODE" "$LAUNCHER" "$@"; }\n${textOf("deploy/helm/epoxy/files/backup.sh")}`;
+const envOf = (url: string) => ({ ...process.env, NODE: process.execPath, LAUNCHER: launcher, EPOXY_API: url, EPOXY_TOKEN: adminToken });
 const nameOf = (year: number) => `epoxy-${year}0101T000000Z.backup`;
 
 test("the scheduled backup", async (t) => {
@@ -21,7 +25,7 @@ test("the scheduled backup", async (t) => {
       .filter((name) => name !== "stale")
       .sort();
   const run = (url: string, keep: number) => {
-    const env = { ...process.env, NODE: process.execPath, LAUNCHER: launcher, EPOXY_API: url, EPOXY_TOKEN: adminToken };
+    const env = envOf(url);
     return new Promise((resolve) =>
       execFile("sh", ["-c", script, "backup", folder, `${keep}`], { env }, (error) => resolve(error?.code ?? 0)),
     );
@@ -37,6 +41,19 @@ test("the scheduled backup", async (t) => {
     writeFileSync(at(`${old[0]}.part`), "");
     utimesSync(at(`${old[0]}.part`), 0, 0);
     assert.deepEqual([await run(await freeUrl(), 1), files()], [4, old]);
+  });
+
+  await t.test("stops at SIGTERM, and leaves no partial backup to fill the volume", async (t) => {
+    const stalled = createServer().listen(0, "127.0.0.1");
+    t.after(() => stalled.close());
+    await once(stalled, "listening");
+    const env = envOf(`http://127.0.0.1:${stalled.address().port}`);
+    const child = spawn("sh", ["-c", script, "backup", folder, "1"], { env });
+    const [request, response] = await once(stalled, "request");
+    t.after(() => response.destroy());
+    child.kill("SIGTERM");
+    await until("the script and its download have ended", () => child.exitCode !== null && request.socket.destroyed);
+    assert.deepEqual([child.exitCode, files()], [1, old]);
   });
 
   await t.test("keeps only the newest stale backup, apart from the good ones, and fails", async () => {

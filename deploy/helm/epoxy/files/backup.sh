@@ -11,7 +11,11 @@ part="$PWD/$name.$(od -An -N4 -tx1 /dev/urandom | tr -d ' ').part"
 trap 'rm -rf "$part"' EXIT
 trap 'exit 1' HUP INT TERM
 mkdir "$part"
-epoxy backup "$part/$name"
+# Kubernetes signals only this shell, which runs no trap while a command is in the foreground.
+epoxy backup "$part/$name" &
+trap 'kill $! 2> /dev/null && wait; exit 1' HUP INT TERM
+wait $!
+trap 'exit 1' HUP INT TERM
 
 cluster_of() { head -n 1 "$1" | grep -o '"clusterId":"[^"]*"'; }
 cluster=$(cluster_of "$part/$name")
