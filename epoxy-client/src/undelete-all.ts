@@ -7,6 +7,7 @@ import { hexOf, utf8Length } from "../../input/bytes.ts";
 import { fromWire } from "./bytes.ts";
 import type { Client } from "./client.ts";
 import { clusterIdOf } from "./cluster-id.ts";
+import { NothingHappened } from "./errors.ts";
 import { type DeletedKey, findDeleted, restore, type Selection } from "./undelete.ts";
 
 type Batch = readonly DeletedKey[];
@@ -111,29 +112,51 @@ async function search({ client, selection, openSpool, onProgress }: Undeleter, r
   return { spool, earlier, batches };
 }
 
-/** Restores a batch of an interrupted run, as far as this run selects it. The new search reports the keys that stay deleted. */
+/** Restores a batch of an interrupted run, as far as this run selects it. The new search reports the tombstones that stay. */
 async function resume(undeleter: Undeleter, spool: Spool, id: string, report: UndeleteReport): Promise<void> {
   const { sinceMs = 0, signal } = undeleter.selection;
   const restorable = (await spool.read(id)).filter(({ obstacle }) => obstacle === null);
   const pending = await stillAbsent(undeleter, restorable);
   const selected = pending.filter(({ atMs }) => (atMs ?? 0) >= sinceMs);
-  report.restored += selected.length - (await restore(undeleter.client, selected, signal)).length;
-  if (selected.length === pending.length) await spool.remove(id);
-  else
+  const failed = await restore(undeleter.client, selected, signal);
+  // A purged key may have been written and deleted since, so it is not restored. The spool may have the only copy of its value.
+  const purged = await filterKeys(failed, (found) => isPurged(undeleter, found));
+  report.restored += selected.length - failed.length;
+  report.skipped += purged.length;
+  if (selected.length === pending.length && purged.length === 0) await spool.remove(id);
+  if (selected.length < pending.length)
     report.unselected = {
       count: (report.unselected?.count ?? 0) + pending.length - selected.length,
       oldestMs: Math.min(report.unselected?.oldestMs ?? sinceMs, ...pending.map(({ atMs }) => atMs ?? 0)),
     };
-  await undeleter.onProgress(report, []);
+  await undeleter.onProgress(
+    report,
+    purged.map((found) => ({ ...found, obstacle: "purged" })),
+  );
 }
 
 /** Drops the keys that are restored already. Their conditions would fail, and each failure would store the value in the change stream. */
-async function stillAbsent({ client, selection: { signal } }: Undeleter, keys: Batch): Promise<Batch> {
-  const absent: DeletedKey[] = [];
+function stillAbsent({ client, selection: { signal } }: Undeleter, keys: Batch): Promise<Batch> {
+  return filterKeys(keys, async ({ key }) => (await client.get(key, { signal })) === null);
+}
+
+/** Only the error has the version of an absent key. */
+async function isPurged({ client, selection: { signal } }: Undeleter, { key }: DeletedKey): Promise<boolean> {
+  try {
+    await client.get(key, { mustExist: true, signal });
+    return false;
+  } catch (error) {
+    if (error instanceof NothingHappened && error.code === "notFound") return error.details["version"] === 0;
+    throw error;
+  }
+}
+
+async function filterKeys(keys: Batch, isKept: (found: DeletedKey) => Promise<boolean>): Promise<Batch> {
+  const kept: DeletedKey[] = [];
   for (let at = 0; at < keys.length; at += readsMax) {
     const part = keys.slice(at, at + readsMax);
-    const isAbsent = await Promise.all(part.map(async ({ key }) => (await client.get(key, { signal })) === null));
-    absent.push(...part.filter((_, i) => isAbsent[i]));
+    const verdicts = await Promise.all(part.map(isKept));
+    kept.push(...part.filter((_, i) => verdicts[i]));
   }
-  return absent;
+  return kept;
 }

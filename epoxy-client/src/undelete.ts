@@ -25,6 +25,7 @@ export const obstacles = {
   lease: "had a lease",
   unknown: "has no recorded value",
   changed: "was written again meanwhile",
+  purged: "has a purged tombstone, so its value stays in the spool",
 } as const;
 export type DeletedKey = {
   readonly key: WireBytes;

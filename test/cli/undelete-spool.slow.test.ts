@@ -48,6 +48,16 @@ test("a second run restores the trimmed values from private files, and undoes no
   assert.deepEqual(await stored(), { ...values, "docs/000": "newer", "docs/001": "deleted again" });
 });
 
+test("a value whose tombstone was purged after the interruption is reported, and stays in the spool", async (t) => {
+  const { replica, run, files, interrupt } = await setUp(t);
+  await interrupt();
+  await replica.propose({ commands: [{ kind: "forget", key: "docs/000", version: 2 }], idempotencyKey: null, timeoutMs: 10_000 });
+  const { code, stdout, stderr } = await run();
+  assert.deepEqual([code, stdout, files().length], [3, "587 keys restored\n", 1], stderr);
+  assert.match(stderr, /not restored: docs.000 has a purged tombstone/);
+  assert.match(readFileSync(files()[0], "utf8"), /was docs.000/);
+});
+
 test("a write whose response was lost is no conflict for the second run", async (t) => {
   const { run, stored, values, failAfterOneProposal } = await setUp(t);
   const heal = failAfterOneProposal({ isApplied: true });
