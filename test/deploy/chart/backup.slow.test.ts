@@ -5,13 +5,13 @@ import { once } from "node:events";
 import { copyFileSync, mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { launcher } from "../../../cli/package-root.ts";
 import { freeUrl } from "../../cli/api-stub.ts";
 import { laggingCluster, runAt } from "../../cli/lagging-cluster.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { adminToken, servedCluster } from "../../support/served-cluster.ts";
-import { until } from "../../support/wait.ts";
 
 const script = `epoxy() { exec "$NODE" "$LAUNCHER" "$@"; }\n${textOf("deploy/helm/epoxy/files/backup.sh")}`;
 const envOf = (url: string) => ({ ...process.env, NODE: process.execPath, LAUNCHER: launcher, EPOXY_API: url, EPOXY_TOKEN: adminToken });
@@ -49,10 +49,10 @@ test("the scheduled backup", async (t) => {
     await once(stalled, "listening");
     const env = envOf(`http://127.0.0.1:${stalled.address().port}`);
     const child = spawn("sh", ["-c", script, "backup", folder, "1"], { env });
-    const [request, response] = await once(stalled, "request");
-    t.after(() => response.destroy());
+    await once(stalled, "request");
     child.kill("SIGTERM");
-    await until("the script and its download have ended", () => child.exitCode !== null && request.socket.destroyed);
+    const [stderr] = await Promise.all([text(child.stderr), once(child, "exit")]);
+    assert.doesNotMatch(stderr, /cannot reach/, "the download ran until its timeout");
     assert.deepEqual([child.exitCode, files()], [1, old]);
   });
 
