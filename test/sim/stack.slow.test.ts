@@ -28,6 +28,8 @@ test("the real client, routes and replicas keep their promises under faults", as
     "consul query: change delivered",
     "consul lock: passed on after a lock-delay",
     "consul lock: passed on after an expiry",
+    "consul write after a session's destroy",
+    "consul write after a session's expiry",
     "consul: tombstone purged",
     "consul: restore checked",
   ])
