@@ -1,7 +1,7 @@
 /** Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same keys. */
 
 import { RequestError } from "../../../../epoxy-client/src/client.ts";
-import { findDeleted, restore } from "../../../../epoxy-client/src/undelete.ts";
+import { undeleteAll } from "../../../../epoxy-client/src/undelete-all.ts";
 import { type Actor, attempt, listing, type Work } from "./work.ts";
 
 const NAMES = ["plain", "rewritten", "redeleted", "leased"];
@@ -39,20 +39,28 @@ async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<str
       { kind: "delete", key: redeleted },
     ]);
   };
-  const restored = new Set();
-  const undelete = async () => {
-    for await (const { keys } of findDeleted(work.client(), { name: prefix, isPrefix: true, read: "linearizable" })) {
-      await work.rest(100);
-      const left = await restore(client, keys);
-      for (const { key } of keys) if (!left.some((each) => each.key === key)) restored.add(key);
-      for (const { obstacle } of left) work.stack.count(`undelete: a key is not restored (${obstacle})`);
-    }
-  };
+  const skipped = new Set();
+  const undelete = () =>
+    undeleteAll({
+      client: work.client(),
+      selection: { name: prefix, isPrefix: true, read: "linearizable" },
+      // Four keys fit into one proposal, so nothing is spooled.
+      openSpool: () => ({ ids: async () => [] }),
+      onProgress(_report, left) {
+        for (const { key, obstacle } of left) {
+          skipped.add(key);
+          work.stack.count(`undelete: a key is not restored (${obstacle})`);
+        }
+        return work.rest(100);
+      },
+    });
   const [written, undeleted] = await Promise.all([attempt(interfere()), attempt(undelete()).catch(afterFailover)]);
   work.stack.count(`undelete: ${undeleted.status}`);
-  if (restored.has(plain)) work.stack.count("undelete: a key is restored");
+  // A key whose tombstone was purged is not found.
+  const isRestored = undeleted.status === "ok" && undeleted.value.found === NAMES.length && !skipped.has(plain);
+  if (isRestored) work.stack.count("undelete: a key is restored");
   return {
-    plain: restored.has(plain) ? ["last"] : undeleted.status === "ok" ? [undefined] : ["last", undefined],
+    plain: isRestored ? ["last"] : skipped.has(plain) ? [undefined] : ["last", undefined],
     leased: [undefined],
     ...(written.status === "ok" && { rewritten: ["newer"], redeleted: ["newer", undefined] }),
   };
