@@ -203,11 +203,15 @@ function goOnWith(desired: Desired, { wanted, after }: Fields): Outcome {
 
 function withNextGeneration(desired: Desired, change: Partial<Desired>, id: number, text: string): Outcome {
   const next = { ...desired, ...change, generation: desired.generation + 1 };
-  check(next.wanted);
+  check(next.wanted, votersIn(desired.wanted));
   return { desired: next, id, text };
 }
 
-function check(wanted: readonly Wanted[]): void {
+export function votersIn(wanted: readonly Wanted[]): number {
+  return wanted.filter((w) => w.voter).length;
+}
+
+function check(wanted: readonly Wanted[], votersBefore: number): void {
   for (const field of ["name", "peerUrl", "apiUrl", "ticket"] as const) {
     const seen = new Set<string>();
     for (const entry of wanted) {
@@ -215,9 +219,10 @@ function check(wanted: readonly Wanted[]): void {
       seen.add(entry[field]);
     }
   }
-  const voters = wanted.filter((w) => w.voter).length;
+  const voters = votersIn(wanted);
   if (voters === 0) throw new Refusal("badRequest", "at least one voter must be left");
-  if (voters > fixedLimits.votersMax)
+  // A takeover during replacements adopts both the old and the new voters. The surplus can then be removed one at a time.
+  if (voters > fixedLimits.votersMax && voters >= votersBefore)
     throw new Refusal("badRequest", `at most ${fixedLimits.votersMax} replicas can vote: add the others as learners ("voter": false)`);
 }
 

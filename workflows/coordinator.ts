@@ -21,8 +21,9 @@ import {
   workflowInfo,
 } from "@temporalio/workflow";
 import { RESYNC_PREFIX } from "../protocol/epoch-end.ts";
+import { fixedLimits } from "../protocol/limits.ts";
 import { learnIdOf } from "../protocol/members.ts";
-import { accept, CHANGES, hasControlCharacter, hasLongerUrl, Refusal } from "./accept.ts";
+import { accept, CHANGES, hasControlCharacter, hasLongerUrl, Refusal, votersIn } from "./accept.ts";
 import {
   addHistory,
   type Coordination,
@@ -245,6 +246,9 @@ async function change(c: Coordination, name: messages.ChangeName, argument: unkn
   if (hasControlCharacter(argument) && patched("no-control-characters")) throw failure("badRequest", "a URL has a control character");
   const { desired, id, text } = accept(c.state.desired, plannable(c).view, c.state.settledGeneration, name, argument);
   const changed = desired.generation !== c.state.desired.generation;
+  // Older histories refused a change that left a surplus of voters, so their replay must refuse it again.
+  if (changed && votersIn(desired.wanted) > fixedLimits.votersMax && !patched("remove-surplus-voters"))
+    throw failure("badRequest", `at most ${fixedLimits.votersMax} replicas can vote`);
   c.state = { ...c.state, desired };
   if (changed) addHistory(c, text);
   // A member may have started to leave before this run knew that it must wait for its replacement. Its fiber is stopped.

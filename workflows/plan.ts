@@ -91,9 +91,11 @@ export function neededVoters(state: Plannable, promotions: number = blockedPromo
   const outgoing = voters.filter((id) => !wanted.some((w) => w.id === id) && awaited(state, id).length === 0);
   // A voter that is being replaced stands in for its replacement only while it is reachable.
   const staying = voters.filter((id) => !outgoing.includes(id) && (isWanted(desired, id) || isReachable(view, id)));
-  const shortfall = wanted.length - (staying.length + promotions);
-  const rank = (id: number) => (id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2);
   const candidates = outgoing.filter((id) => isWanted(desired, id) || isReachable(view, id));
+  // A successor at the same address cannot join before its predecessor has left, so one such voter at a time does not wait.
+  const rejoining = view.members.members.find((m) => candidates.includes(m.id) && wanted.some((w) => w.peerUrl === m.peerUrl))?.id;
+  const shortfall = wanted.length - (staying.length + promotions) - (rejoining === undefined ? 0 : 1);
+  const rank = (id: number) => (id === rejoining ? 3 : id === view.members.coordinator ? 0 : isReachable(view, id) ? 1 : 2);
   return candidates.sort((a, b) => rank(a) - rank(b)).slice(0, Math.max(0, shortfall));
 }
 

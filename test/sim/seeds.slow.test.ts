@@ -48,6 +48,10 @@ test("progress is not checked while a machine is still suspended", async () => {
   assert.equal((await runSeed({ seed: 1_154, replicas: 3, operations: 20, load: true })).violation, null);
 });
 
+test("voters can be removed while the members have more than nine, old and new", async () => {
+  assert.equal((await runSeed({ seed: 740_130 })).violation, null);
+});
+
 test("the final write has time for the slow path to the farthest voter, while four of nine are down", async () => {
   assert.equal((await runSeed({ seed: 301_052 })).violation, null);
 });

@@ -53,3 +53,20 @@ test("with nine voters, the demotion and the promotion share an epoch", () => {
   assert.deepEqual([neededVoters(learning), neededVoters(ready)], [[9], []]);
   assert.deepEqual([plannedVoters(ready, [], [9]), plannedVoters(ready, [10], [9])], [null, voters.with(8, 10)]);
 });
+
+test("healthy voters that are added again at their addresses step down, one at a time", () => {
+  const again = (id: number) => [
+    ["removeReplica", { id }],
+    ["addReplica", newMember(id)],
+  ];
+  assert.deepEqual(plannedVoters(requested({}, ...again(3)), [], [3]), [1, 2]);
+  const both = requested({}, ...again(2), ...again(3));
+  assert.deepEqual(plannedVoters(both, [], [2, 3]), [1, 3]);
+  assert.equal(plannedVoters({ ...both, view: { ...both.view, voters: [1, 3] } }, [], [3]), null);
+});
+
+test("a coordinator that has adopted more than nine voters accepts removals, and no addition", () => {
+  const cluster = { voters: [1, 2, 3, 4, 5, 6, 7], joining: [8, 9, 10, 11] };
+  assert.equal(requested(cluster, ["removeReplica", { id: 2 }]).desired.wanted.length, 10);
+  assert.throws(() => requested(cluster, ["addReplica", newMember(12)]), /at most 9/);
+});
