@@ -30,6 +30,8 @@ export type Call<T> = {
   readonly signal?: AbortSignal | undefined;
   /** Never held back by the client's throttle, since a lease would expire meanwhile. */
   readonly isUrgent?: boolean;
+  /** A refusal with one of these reasons is not retried. */
+  readonly finalReasons?: readonly unknown[];
   /** A 404 about the requested key or instance is a result, not an error. */
   readonly mayBeAbsent?: boolean;
   /** The idempotency key that the caller gave, and may repeat the call with. Without one, a keyed call gets a key of its own. */
@@ -176,11 +178,6 @@ export function isNotEpoxy(code: string): boolean {
 /** Whether this error comes from a proxy, which may have forwarded the request first. */
 export function isOfProxy(status: number, code: string): boolean {
   return status >= 500 && !nothingProposed.has(code) && code !== "internal" && code !== "outcomeUnknown";
-}
-
-/** Whether the cluster is at a limit on leases. Unlike overload, that holds in every datacenter, and can last for days. */
-export function isLeaseLimit(error: unknown): boolean {
-  return error instanceof RequestError && error.details["reason"] === "leaseLimit";
 }
 
 /** Whether the server does not know this path, or a gateway does not let it through. */

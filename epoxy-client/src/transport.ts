@@ -4,17 +4,7 @@ import type { Endpoints, Health } from "./endpoints.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "./errors.ts";
 import type { Ports } from "./http.ts";
 import type { Multiplexer } from "./multiplexer.ts";
-import {
-  type Call,
-  isLeaseLimit,
-  isNotEpoxy,
-  isOfProxy,
-  isPathUnknown,
-  mostInformative,
-  noResponseError,
-  type Outcome,
-  outcomeOf,
-} from "./outcome.ts";
+import { type Call, isNotEpoxy, isOfProxy, isPathUnknown, mostInformative, noResponseError, type Outcome, outcomeOf } from "./outcome.ts";
 import { NoResponse } from "./pending.ts";
 import type { RequestKeys } from "./request-keys.ts";
 import { type AttemptTarget, createRetryOrder } from "./retry-order.ts";
@@ -246,7 +236,9 @@ function tooBusy(endpoint: string): RequestError {
 function isRetryable<T>(error: RequestError, what: Call<T>): boolean {
   // Every datacenter forwards to the same coordinator, and this one has already retried for seconds.
   if (error.code === "coordinatorUnreachable") return false;
-  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted" || isLeaseLimit(error)) return false;
+  if (error.code === "badRequest" || error.code === "closed" || error.code === "aborted") return false;
+  // The limit on long leases holds in every datacenter, and can last for days. Short leases may expire during the call.
+  if ((what.finalReasons ?? ["longLeaseLimit"]).includes(error.details["reason"])) return false;
   if (error instanceof OutcomeUnknown) return what.effect === "keyed" || what.effect === "idempotent";
   if (isNotEpoxy(error.code)) return true;
   return error.status === null || refusedThere.has(error.status) || (what.effect === "read" && error.status >= 500);

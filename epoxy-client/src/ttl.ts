@@ -12,7 +12,7 @@ import { kindOf } from "./bytes.ts";
 import { type CallOptions, callOptionsOf, jsonBody, keyedCall, type LeaseOption, type WriteOptions } from "./commands.ts";
 import { NothingHappened, OutcomeUnknown } from "./errors.ts";
 import type { RevokeOptions } from "./leases.ts";
-import { type Call, isLeaseLimit, jsonWith } from "./outcome.ts";
+import { type Call, jsonWith } from "./outcome.ts";
 import { call, remember, stillUnknown, type Transport } from "./transport.ts";
 import type { WriteResponse } from "./types.ts";
 
@@ -39,6 +39,7 @@ type Granted = { readonly id: string; readonly canRelease?: boolean };
 const recordedRefusals: ReadonlySet<string> = new Set(["preconditionFailed", "idempotencyKeyReused"]);
 /** No retry needs the lease. But another endpoint, or another token, may have let an earlier call write the key. */
 const finalRefusals: ReadonlySet<string> = new Set([...recordedRefusals, "badRequest", "tooLarge", "forbidden"]);
+const leaseLimits: readonly unknown[] = ["leaseLimit", "longLeaseLimit"];
 /** The timeout for revoking the lease of a call that was aborted or has timed out. */
 const lateRevokeMs = 1_000;
 const releaseMs = 3_000;
@@ -95,12 +96,15 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
     () => undefined,
   );
   for (let generation = 0; ; generation++) {
-    const grant = (replaces?: string): Promise<Granted> =>
-      call(transport, grantCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) }));
-    // LEASES 29b. Only a server that gives this reason for a refusal knows the field.
-    const fromReserve = async (error: unknown): Promise<Granted> =>
-      isLeaseLimit(error) && (await readPrevious) !== undefined ? grant(previous) : Promise.reject(error);
-    const { id: lease, canRelease = false } = await grant().catch(fromReserve).catch(notWritten);
+    const grant = (replaces?: string): Call<Granted> =>
+      grantCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
+    // LEASES 29b. Only a server that gives such a reason for a refusal knows `replaces`.
+    const atLimit = async (error: unknown): Promise<Granted> => {
+      if (!(error instanceof NothingHappened) || !leaseLimits.includes(error.details["reason"])) throw error;
+      return call(transport, grant(await readPrevious));
+    };
+    const first = call(transport, { ...grant(), finalReasons: leaseLimits });
+    const { id: lease, canRelease = false } = await first.catch(atLimit).catch(notWritten);
     try {
       // An earlier call may have granted the lease long ago. Its TTL is restarted, unless that call has written the key too.
       if (derived !== undefined && (await what.currentLease(left()).catch(() => undefined)) !== lease)

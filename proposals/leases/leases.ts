@@ -90,7 +90,7 @@ async function checkQuota(parts: Dependencies, isLong: boolean, replaces: LeaseI
     ? `${max} leases of more than an hour already: use a shorter TTL, or one lease for many keys`
     : `${max} leases already: a process needs only one for all its keys`;
   const remedy = cluster.supportsRelease() ? "" : ". Unused leases are released only after epoxy members upgrade";
-  throw new EpoxyError("overloaded", `there are ${problem}${remedy}`, { reason: "leaseLimit" });
+  throw new EpoxyError("overloaded", `there are ${problem}${remedy}`, { reason: isLong ? "longLeaseLimit" : "leaseLimit" });
 }
 
 async function renewLease(

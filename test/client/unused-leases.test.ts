@@ -100,20 +100,29 @@ test("step 2: an ordinary lease never draws the mark of a lease for one key", as
 });
 
 for (const [limit, ttlMs] of Object.entries({ longLeasesMax: DAY_MS, leasesMax: HOUR_MS }))
-  test(`at ${limit}, new TTLs fail at once, while the client keeps its lock, reads, writes and extends TTLs`, async (t) => {
+  test(`at ${limit}, new TTLs fail, while the client keeps its lock, reads, writes and extends TTLs`, async (t) => {
     const { client, putFor } = await start(t, { limits: { [limit]: 4 } });
     const { signal } = await client.elect("leader", "me", { ttlMs: 2_000 });
     for (let i = 0; (await codeOf(putFor(`session/${i}`, ttlMs))) === "none"; ) i++;
+    const refused = [];
     for (let round = 0; round < 10; round++) {
       const startMs = monotonicMs();
-      const refused = await Promise.all(Array.from({ length: 20 }, () => putFor("new", ttlMs).catch((error) => error)));
-      for (const { status, code, details } of refused) assert.deepEqual([status, code, details.reason], [429, "overloaded", "leaseLimit"]);
+      for (let i = 0; i < 20; i++) refused.push(client.put("new", "v", { ttlMs, timeoutMs: 1_500 }).catch((error) => error));
+      await (ttlMs === DAY_MS ? Promise.all(refused) : sleep(20));
       await Promise.all([client.put("plain", "v"), client.get("plain"), putFor("session/0", ttlMs)]);
       assert.ok(monotonicMs() - startMs < 100);
       await sleep(400);
     }
+    for (const { status, code, details } of await Promise.all(refused))
+      assert.deepEqual([status, code, details.reason], [429, "overloaded", ttlMs === DAY_MS ? "longLeaseLimit" : "leaseLimit"]);
     assert.equal(signal.aborted, false);
   });
+
+test("at leasesMax, a put waits for a short lease to expire", async (t) => {
+  const { putFor } = await start(t, { limits: { leasesMax: 1 } });
+  await putFor("a", 2_000);
+  assert.equal(await codeOf(putFor("b", 2_000)), "none");
+});
 
 for (const reason of [undefined, "busyKeys"])
   test(`refusals ${reason === undefined ? "for overload hold back no renewal" : "for busy keys hold back nothing"}`, async (t) => {
