@@ -6,6 +6,7 @@ import { type Session, useSession } from "../../core/session.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
+import { writeHeld } from "../../core/write-held.ts";
 
 export type KeyState = { readonly value: WireBytes | null; readonly version: number; readonly lease?: string | undefined };
 export type LiveKey = {
@@ -67,12 +68,13 @@ export function useKey(key: WireBytes): LiveKey {
     const condition = base.value === null ? { ifAbsent: true } : { ifVersion: base.version };
     const lease = value === null ? undefined : base.lease;
     try {
-      const { version } = await withIdempotencyKey([base.version, value], (idempotencyKey) =>
-        value === null
-          ? client.delete(key, { ...condition, idempotencyKey })
-          : client.put(key, value, { ...condition, idempotencyKey, lease }),
-      );
-      advance({ value, version, lease });
+      const written = await withIdempotencyKey([base.version, value], async (idempotencyKey): Promise<KeyState> => {
+        if (value === null) return { value, version: (await client.delete(key, { ...condition, idempotencyKey })).version };
+        const held =
+          base.value !== null && lease === undefined && (await writeHeld(client, { key, value, version: base.version, idempotencyKey }));
+        return held || { value, lease, version: (await client.put(key, value, { ...condition, idempotencyKey, lease })).version };
+      });
+      advance(written);
       render();
       return null;
     } catch (failure) {

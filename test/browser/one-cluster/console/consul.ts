@@ -44,6 +44,7 @@ test("the console shows Consul's flags and lock, keeps the current holder, and c
   await shown.press("Review and save");
   await shown.sees(`flags stay ${FLAGS}, and the key stays locked by session ${first}`, "dialog");
   // The lock passes on during the review.
+  await client.put(`.consul/sessions/${second}`, "{}");
   await client.put("leader", stored("paris", 7n, 2, second));
   await shown.confirm("Save", "Conflict.");
   await shown.confirm("Overwrite version 2");
