@@ -3,7 +3,8 @@
  * are used only in epochs of that format or later. Format 1 is that of the first version. Format 2 adds leases. Format 3 adds the
  * expectation `listed`, adds with limits, previous values in changes, and the time in responses (KEYS rule 12). Format 4 keeps record names
  * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md). Format 6 adds the short Commit
- * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases. Format 8 adds the release of unused leases.
+ * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases. Format 8 adds the release of unused leases, and the
+ * expectation `permanent`.
  */
 import type { ChainLink } from "./types.ts";
 
@@ -21,6 +22,7 @@ export const FIRST_PURGING_FORMAT = 5;
 export const FIRST_SHORT_COMMIT_FORMAT = 6;
 export const FIRST_DELETED_VALUES_FORMAT = 7;
 export const FIRST_RELEASE_FORMAT = 8;
+export const FIRST_EXPECT_PERMANENT_FORMAT = 8;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {

@@ -176,8 +176,8 @@ const FAILURES: ReadonlySet<SimpleResult["kind"]> = new Set(["expectedValueDoesN
 /** Executes all commands or none. If a check or a command fails, its failure is the result, and nothing is changed. */
 function applyTxn(state: State, { checks, commands }: Txn): CommandResult {
   for (const [failed, check] of checks.entries()) {
-    const { value, version } = state.get("value", check.key) ?? emptyKeyState;
-    if (!meets({ value, version }, check.expect)) return { kind: "checkFailed", failed, current: value, version };
+    const found = state.get("value", check.key) ?? emptyKeyState;
+    if (!meets(found, check.expect)) return { kind: "checkFailed", failed, current: found.value, version: found.version };
   }
   const savepoint = state.writes.length;
   const results: SimpleResult[] = [];
@@ -225,6 +225,7 @@ function add(state: State, key: Key, before: KeyState, value: Bytes): void {
 
 export function meets(state: KeyState, expect: Expectation): boolean {
   if (expect.kind === "version") return state.version === expect.version;
+  if (expect.kind === "permanent") return state.value !== null && state.lease === undefined;
   const isOneOf = expect.values.some((value) => sameBytes(value, state.value));
   if (expect.kind === "oneOf") return isOneOf;
   return (isOneOf || (state.value !== null && expect.versions.includes(state.version))) === expect.isListed;

@@ -70,6 +70,7 @@ function sameCheck(a: Check, b: Check): boolean {
 
 function sameExpectation(a: Expectation, b: Expectation): boolean {
   if (a.kind === "version") return b.kind === "version" && a.version === b.version;
+  if (a.kind === "permanent") return b.kind === "permanent";
   if (b.kind !== a.kind || !sameList(a.values, b.values, sameBytes)) return false;
   if (a.kind === "oneOf" || b.kind === "oneOf") return true;
   return a.isListed === b.isListed && sameList(a.versions, b.versions, Object.is);

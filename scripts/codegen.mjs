@@ -7,7 +7,7 @@ import { transform } from "@bare-ts/tools";
 const wire = new URL("../protocol/wire/", import.meta.url);
 const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "previous-v1", "counts-v1", "deleted-v1"];
 /** What later formats of the cluster add to published schemas. */
-const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1"];
+const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
 /** @type {Record<string, string[]>} */
 const additions = { v1: [...later, "short-commit-v1"], "records-v1": later };
 
@@ -46,6 +46,7 @@ const kinds = {
   ExpectOneOf: "oneOf",
   ExpectVersion: "version",
   ExpectListed: "listed",
+  ExpectPermanent: "permanent",
   SetCommand: "set",
   CheckAndSetCommand: "checkAndSet",
   DeleteCommand: "delete",

@@ -7,6 +7,7 @@ import type { Ports } from "../../epoxy-client/src/http.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/outcome.ts";
 import type { Runtime } from "../../epoxy-client/src/runtime.ts";
 import { call } from "../../epoxy-client/src/transport.ts";
+import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
 import { isListed, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
@@ -41,6 +42,7 @@ export type Epoxy = {
   /** Grants a lease that the client does not renew. */
   grant(ttlMs: number): Promise<string>;
   tokenBase(timeoutMs?: number): Promise<number>;
+  supportsExpectPermanent(timeoutMs: number): Promise<boolean>;
   permissionsOf(token: string | null, timeoutMs: number): Promise<SessionView["permissions"]>;
 };
 
@@ -53,6 +55,8 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
   const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
   /** It is constant in a cluster, and the client refuses any other cluster. */
   let tokenBase: number | undefined;
+  /** It only rises. */
+  let format = 0;
   const reserve = createBudget();
   return {
     client,
@@ -92,6 +96,11 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
     async tokenBase(timeoutMs) {
       tokenBase ??= (await call(transport, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
       return tokenBase;
+    },
+    async supportsExpectPermanent(timeoutMs) {
+      if (format < FIRST_EXPECT_PERMANENT_FORMAT)
+        format = (await call(transport, get<SessionView>("/console/session", "permissions", timeoutMs))).format ?? 0;
+      return format >= FIRST_EXPECT_PERMANENT_FORMAT;
     },
     async permissionsOf(token, timeoutMs) {
       const asCaller = { ...transport, token: () => token, sentTokens: new Map() };

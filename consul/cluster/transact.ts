@@ -13,6 +13,8 @@ const REREAD_BYTES_MAX = 2 ** 20;
 /** A shorter timeout would leave the outcome of the last attempt unknown. */
 const COMMIT_MS_MIN = 2_000;
 const BACKOFF_MS = 20;
+/** The client's type lacks it, because a new member of that union would break programs that narrow it. */
+const PERMANENT = { expectPermanent: true } as unknown as Expect;
 
 /** `view` has the keys as the transaction found them, apart from blind writes. `versions` has the new version of each written key. */
 export type Committed<P> = { readonly plan: P; readonly view: View; readonly versions: ReadonlyMap<string, number> };
@@ -75,7 +77,9 @@ async function commit<P extends Plan>(
       plan = decide(viewOf(states));
       if (plan.writes.length === 0) return { plan, view: viewOf(states), versions: new Map() };
     }
-    const [result] = (await client.txn(txnOf(states, plan), limit())).results;
+    const isContended = (plan.busy?.size ?? 0) > 0 || plan.writes.some(isBlindSet);
+    const canExcludeLeases = isContended && (await epoxy.supportsExpectPermanent(limit().timeoutMs));
+    const [result] = (await client.txn(txnOf(states, plan, canExcludeLeases), limit())).results;
     if (result?.ok) return committedOf(plan, states, result.results ?? []);
     if (attempt > 0) await runtime.sleep(attempt * BACKOFF_MS * runtime.random());
   }
@@ -91,6 +95,7 @@ function committedOf<P extends Plan>(plan: P, states: readonly Stored[], results
 }
 
 const timeoutAfter = (passedMs: number): number => Math.max(COMMIT_MS_MIN, Math.ceil(TIMEOUT_MS - passedMs));
+const isBlindSet = ({ isBlind, value }: Write): boolean => isBlind === true && value !== null;
 const get = (key: string): SimpleCommandJson => ({ kind: "get", key });
 
 function viewOf(states: readonly Stored[]): View {
@@ -98,12 +103,14 @@ function viewOf(states: readonly Stored[]): View {
   return (key) => byKey.get(key) as Stored;
 }
 
-function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan): Omit<TxnJson, "kind"> {
-  const blind = new Set(writes.flatMap(({ key, isBlind }) => (isBlind ? key : [])));
+function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, canExcludeLeases: boolean): Omit<TxnJson, "kind"> {
+  const blindSets = writes.filter(isBlindSet).map(({ key }) => key);
+  const permanent = new Set(canExcludeLeases ? [...busy, ...blindSets] : []);
+  const blind = new Set(writes.flatMap(({ key, isBlind }) => (isBlind && !permanent.has(key) ? key : [])));
   // Reads commute, so the fences order this write against prefix reads, but not against other writes (step 8).
   const fences = new Set([ROOT_FENCE, ...writes.flatMap(({ key }) => (key.startsWith(CONSUL_PREFIX) ? [] : fenceOf(key)))]);
   const expectationOf = ({ key, value, version }: Stored): Expect => {
-    if (busy.has(key)) return { expectNoneOf: [null] };
+    if (permanent.has(key)) return PERMANENT;
     // The version of a tombstone reveals a holder that came and went.
     const guardsBusyKey = key.startsWith(LOCKS) && busy.has(key.slice(LOCKS.length));
     return value === null && !guardsBusyKey ? { expectOneOf: [null] } : { expectVersion: version };

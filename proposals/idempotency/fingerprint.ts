@@ -22,6 +22,7 @@ function add(hash: Hash, part: string | Uint8Array | null): void {
 
 function addExpectation(hash: Hash, expect: Expectation): void {
   if (expect.kind === "version") return add(hash, `v${expect.version}`);
+  if (expect.kind === "permanent") return add(hash, "p");
   const { kind, values } = expect;
   add(hash, kind === "oneOf" ? `o${values.length}` : `${expect.isListed ? "l" : "n"}${values.length}.${expect.versions}`);
   for (const value of values) add(hash, value);

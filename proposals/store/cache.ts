@@ -92,7 +92,7 @@ function elementsOfCommand(command: Command): number {
 }
 
 function expectedValuesOf(expect: Expectation): number {
-  return expect.kind === "version" ? 0 : expect.values.length;
+  return "values" in expect ? expect.values.length : 0;
 }
 
 function resultsOf(outcome: EntryOutcome): number {

@@ -3,6 +3,7 @@
 import { assert, unreachable } from "../../protocol/assert.ts";
 import { isVoter } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
 import type { Check, Command, Entry } from "../../protocol/types.ts";
@@ -48,6 +49,7 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
     await leaseAdmission.checkLimits(input.commands);
   }
   if (input.commands.some(needsFormat3)) assertFormat(ctx, 3, 'limits of an add, and conditions such as "the key exists",');
+  if (input.commands.some(expectsPermanent)) assertFormat(ctx, FIRST_EXPECT_PERMANENT_FORMAT, "conditions with expectPermanent");
   const client: ClientState = { id: null, heldBy: null, isDone: false };
   const startMs = ctx.clock.monotonicMs();
   batcher.requestStarted(startMs);
@@ -109,6 +111,11 @@ async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, cli
 function needsFormat3(command: Command | Check): boolean {
   if ("kind" in command && command.kind === "txn") return command.checks.some(needsFormat3) || command.commands.some(needsFormat3);
   return "expect" in command ? command.expect?.kind === "listed" : "kind" in command && command.kind === "addWithin";
+}
+
+function expectsPermanent(command: Command | Check): boolean {
+  if ("checks" in command) return command.checks.some(expectsPermanent) || command.commands.some(expectsPermanent);
+  return "expect" in command && command.expect?.kind === "permanent";
 }
 
 function refuseEarly(ctx: Context): void {

@@ -53,7 +53,7 @@ function commandWeight(command: Command): number {
 }
 
 function expectationWeight(expect: Expectation): number {
-  if (expect.kind === "version") return 10;
+  if (expect.kind === "version" || expect.kind === "permanent") return 10;
   const versions = expect.kind === "listed" ? 8 * expect.versions.length : 0;
   return expect.values.reduce((sum, value) => sum + bytesWeight(value), 8 + versions);
 }

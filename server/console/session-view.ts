@@ -7,14 +7,17 @@ import { type JsonBytes, keyToJson } from "../http/json.ts";
 export type SessionView = {
   /** The name of the responding datacenter; null until it has joined a cluster. */
   readonly datacenter: string | null;
+  /** The format of the cluster. Servers up to 0.3.0 leave it out. */
+  readonly format?: number;
   /** An empty prefix covers all keys, and the routes without a key. */
   readonly permissions: readonly { readonly scope: Scope; readonly prefix: JsonBytes }[];
 };
 
 export function sessionView(replica: Pick<Replica, "report">, permissions: TokenPermissions): SessionView {
-  const { self, members } = replica.report();
+  const { self, members, format } = replica.report();
   return {
     datacenter: members?.members.find(({ id }) => id === self)?.name ?? null,
+    format,
     permissions: permissions.map(({ scope, prefix = "" }) => ({ scope, prefix: keyToJson(prefix as Key) })),
   };
 }

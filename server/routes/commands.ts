@@ -7,7 +7,7 @@ import type { Bytes, Check, Command, CommandResult, EntryOutcome, Expectation, K
 import { asList, asObject, type Fields, onlyFields } from "../http/fields.ts";
 import { expected, type JsonBytes, keyFromJson, leaseFromJson, valueFromJson, valueToJson } from "../http/json.ts";
 
-const EXPECTATIONS = ["expectOneOf", "expectNoneOf", "expectVersion"] as const;
+const EXPECTATIONS = ["expectOneOf", "expectNoneOf", "expectVersion", "expectPermanent"] as const;
 const FIELDS = {
   set: ["kind", "key", "value", "lease"],
   checkAndSet: ["kind", "key", ...EXPECTATIONS, "newValue", "lease"],
@@ -143,6 +143,10 @@ function parseExpectation(fields: Fields, where: string): Expectation {
   if (name === undefined || others.length > 0)
     throw new EpoxyError("badRequest", `${where} must have exactly one of ${EXPECTATIONS.join(", ")}`, { where });
   if (name === "expectVersion") return { kind: "version", version: parseVersion(fields[name], `${where}.${name}`) };
+  if (name === "expectPermanent") {
+    if (fields[name] !== true) throw expected(`${where}.${name}`, "true");
+    return { kind: "permanent" };
+  }
   const states = asList(fields[name], `${where}.${name}`);
   if (states.length < 1 || states.length > fixedLimits.expectValuesMax)
     throw expected(`${where}.${name}`, `a list of 1 to ${fixedLimits.expectValuesMax} values`);
@@ -247,6 +251,7 @@ export function commandToJson(command: Command): unknown {
   const key = (bytes: string) => valueToJson(Buffer.from(bytes, "latin1"));
   const expectation = (expect: Expectation) => {
     if (expect.kind === "version") return { expectVersion: expect.version };
+    if (expect.kind === "permanent") return { expectPermanent: true };
     if (expect.kind === "oneOf") return { expectOneOf: expect.values.map(valueToJson) };
     const states = [...expect.values.map(valueToJson), ...expect.versions.map((version) => ({ version }))];
     return expect.isListed ? { expectOneOf: states } : { expectNoneOf: states };

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { consulCluster, op, sleep } from "./virtual-gateways.ts";
 
-async function twoRegions(t) {
-  const all = await consulCluster(t);
+async function twoRegions(t, options = {}) {
+  const all = await consulCluster(t, {}, null, options);
   const [near, far] = [await all.gatewayAt(1), await all.gatewayAt(3)];
   await far.put("hot", "initial");
   await near.get("hot");
@@ -88,4 +88,30 @@ test("CONSUL 3c: a cas of a busy key still checks its index", async (t) => {
   near.before(/proposals/, () => far.put("hot", "first"));
   interleave(near, () => far.put("hot", "second"));
   assert.equal(await near.put(`hot?cas=${index + 1}`), false);
+});
+
+for (const newestFormat of [7, 8])
+  test(`CONSUL 3c: in format ${newestFormat}, an acquire of a busy key loses to a native lock`, async (t) => {
+    const { native, near, far, session } = await twoRegions(t, { newestFormat });
+    interleave(
+      near,
+      () => far.put("hot", "first"),
+      () => native.delete("hot").then(() => native.elect("hot", "native")),
+    );
+    assert.deepEqual([await near.put(`hot?acquire=${session}`), (await native.get("hot")).value], [false, "native"]);
+    const checked = native.checkAndSet("absent", { expectPermanent: true }, "v");
+    if (newestFormat === 7) await assert.rejects(checked, /need format 8/);
+    else assert.equal((await checked).results[0].ok, false);
+  });
+
+test("CONSUL 3b: a retried write keeps a native lease that arrives meanwhile", async (t) => {
+  const { native, near, far } = await twoRegions(t);
+  interleave(
+    near,
+    () => far.put("hot", "first"),
+    () => native.put("hot", "leased", { ttlMs: 60_000 }),
+  );
+  await near.put("hot", "mine");
+  const { value, lease } = await native.get("hot");
+  assert.deepEqual([value, typeof lease], ["mine", "string"]);
 });

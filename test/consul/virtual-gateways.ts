@@ -14,8 +14,8 @@ export const { sleep, monotonicMs: nowMs } = virtualClock;
 /** An operation of `/v1/txn`. */
 export const op = (Verb, Key, value = "", more = {}) => ({ KV: { Verb, Key, Value: Buffer.from(value).toString("base64"), ...more } });
 
-export async function consulCluster(t, deps = {}, token = null) {
-  const datacenters = await virtualDatacenters(t, deps);
+export async function consulCluster(t, deps = {}, token = null, clusterOptions = {}) {
+  const datacenters = await virtualDatacenters(t, deps, undefined, clusterOptions);
   const gatewayAt = (numbers, options = {}) => virtualGateway(t, { endpoints: [numbers].flat().map(datacenters.urlOf), token }, options);
   return { ...datacenters, gatewayAt, native: virtualClient(t, { endpoints: [datacenters.urlOf(2)], token }) };
 }

@@ -116,6 +116,13 @@ export const consul: readonly Mutant[] = [
     "consul/busy-keys: every 50 ms",
   ),
   mutant(
+    "Consul: a busy key need only exist",
+    "consul/cluster/transact.ts",
+    "{ expectPermanent: true }",
+    "{ expectNoneOf: [null] }",
+    "consul/busy-keys: loses to a native lock",
+  ),
+  mutant(
     "Consul: a busy key's lock record need only be absent",
     "consul/cluster/transact.ts",
     " && !guardsBusyKey",

@@ -77,11 +77,12 @@ if ("releaseLease" in replica) {
   const shard = (await client.get("for a week"))?.lease?.slice(-2) as string;
   while ((await one.store.read("counts", [shard]))[0] === null) await new Promise((resolve) => setTimeout(resolve, 50));
 }
-// In a build of format 8 or later: a lease that counts its attachments.
+// In a build of format 8 or later: a lease that counts its attachments, and a condition on a key's lease.
 if (replica.report().format >= 8) {
   const { lease } = await client.get("for a week");
   await client.revokeLease(lease, { ifUnused: true });
   await client.put("for a week", "2", { lease });
+  await client.checkAndSet("both", { expectPermanent: true }, "2");
 }
 // In a build of format 3 or later: what it writes beside that.
 if ("keepPrevious" in replica) {

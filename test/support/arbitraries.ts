@@ -84,6 +84,7 @@ const anyDelta = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
 export const anyExpectation: fc.Arbitrary<Expectation> = fc.oneof(
   variant("oneOf", { values: few(maybeBytes) }),
   variant("version", { version: anyUint }),
+  variant("permanent", {}),
   variant("listed", { isListed: fc.boolean(), values: few(maybeBytes), versions: few(anyUint) }),
 );
 export const anySimpleCommand: fc.Arbitrary<SimpleCommand> = fc.oneof(

@@ -305,10 +305,16 @@ export function writeExpectListed(bc: bare.ByteCursor, x: ExpectListed): void {
     writeExpectedVersions(bc, x.versions)
 }
 
+/**
+ * The key exists and has no lease.
+ */
+export type ExpectPermanent = { readonly kind: "permanent" }
+
 export type Expectation =
     | ExpectOneOf
     | ExpectVersion
     | ExpectListed
+    | ExpectPermanent
 
 export function readExpectation(bc: bare.ByteCursor): Expectation {
     const offset = bc.offset
@@ -320,6 +326,8 @@ export function readExpectation(bc: bare.ByteCursor): Expectation {
             return readExpectVersion(bc)
         case 2:
             return readExpectListed(bc)
+        case 3:
+            return { kind: "permanent" }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -342,6 +350,10 @@ export function writeExpectation(bc: bare.ByteCursor, x: Expectation): void {
         case "listed": {
             bare.writeU8(bc, 2)
             writeExpectListed(bc, x)
+            break
+        }
+        case "permanent": {
+            bare.writeU8(bc, 3)
             break
         }
     }
