@@ -4,7 +4,7 @@
  * expectation `listed`, adds with limits, previous values in changes, and the time in responses (KEYS rule 12). Format 4 keeps record names
  * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md). Format 6 adds the short Commit
  * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases. Format 8 adds the release of unused leases, and the
- * expectation `permanent`.
+ * expectation `permanent`. Format 9 bounds the log, and indexes tombstones apart from the live keys in Redis.
  */
 import type { ChainLink } from "./types.ts";
 
@@ -13,7 +13,7 @@ export type Formats = { readonly newest: number };
 
 export const defaultFormats: Formats = Object.freeze({
   /** The newest format that this build knows. A new cluster begins with it, and an older one moves to it by `epoxy members upgrade`. */
-  newest: 8,
+  newest: 9,
 });
 
 /** Added to the format of an epoch that purges tombstones, so that a build without purging refuses its link. */
@@ -23,6 +23,8 @@ export const FIRST_SHORT_COMMIT_FORMAT = 6;
 export const FIRST_DELETED_VALUES_FORMAT = 7;
 export const FIRST_RELEASE_FORMAT = 8;
 export const FIRST_EXPECT_PERMANENT_FORMAT = 8;
+export const FIRST_BOUNDED_LOG_FORMAT = 9;
+export const FIRST_TOMBSTONE_INDEX_FORMAT = 9;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {
