@@ -82,6 +82,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     limits,
     formats,
     url: settings.storeUrl,
+    capacityBytes: settings.storeCapacity,
     currentUrl: liveSettings.storeUrl.now,
     processId: `${role}-${process.pid}`,
     ...(role === "worker" && { cacheEntriesMax: WORKER_CACHE_ENTRIES_MAX }),

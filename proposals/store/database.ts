@@ -16,6 +16,8 @@ export type DatabaseStoreOptions = {
   /** How many executed changes are kept for watchers and learners, and how many bytes of them. */
   readonly changesMax?: number;
   readonly changesBytesMax?: number;
+  /** The setting `storeCapacity`. No write is refused because of it. */
+  readonly capacityBytes?: number | null;
   /** How long one command may take. After that the connection is closed. */
   readonly commandTimeoutMs?: number;
   /** How long the store tries to learn the outcome of a batch that got no reply. After that the batch ends as `StoreInDoubt`. */

@@ -21,6 +21,9 @@ import { createStore, type StoreOptions, type TransactionalStore } from "./trans
 /** How many batches a claim lasts at most. There is no clock here, unlike in Redis. */
 const CLAIM_BATCHES = 32;
 
+/** About what Redis needs for a record besides its name and its bytes. */
+const RECORD_OVERHEAD_BYTES = 64;
+
 /** The durable contents. They outlive the process that wrote them, and several processes may share them. */
 export type MemoryDisk = {
   readonly records: Map<string, Uint8Array>;
@@ -33,6 +36,9 @@ export type MemoryDisk = {
   readonly changesMax: number;
   readonly changesBytesMax: number;
   changesBytes: number;
+  recordsBytes: number;
+  /** The counterpart of Redis's maxmemory, for the sum of `recordsBytes` and `changesBytes`. */
+  capacityBytes: number | null;
   digest: bigint;
   counter: number;
   /** Number of times that a process has opened it. */
@@ -60,6 +66,8 @@ export function createMemoryDisk({
     changesMax,
     changesBytesMax,
     changesBytes: 0,
+    recordsBytes: 0,
+    capacityBytes: null,
     digest: 0n,
     counter: 0,
     opens: 0,
@@ -155,6 +163,8 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     digest: () => operate("read", () => disk.digest),
     stateCount: () => operate("read", () => disk.state.length),
     moveNames: async () => false,
+    // Not an operation, so that measuring draws no latency or fault and leaves a seed's schedule as it is.
+    space: async () => (isDead ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes }),
     close: async () => {
       isDead = true;
     },
@@ -205,6 +215,10 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     if (known.number === batch.number) return known.outcome;
     if (known.number > batch.number) throw new StoreInDoubt(`the outcome of batch ${batch.number} is no longer kept`);
   }
+  if (canWrite && disk.capacityBytes !== null && usedBytes(disk) > disk.capacityBytes) {
+    if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0))
+      throw new EpoxyError("storageFull", "the store is full");
+  }
   let applied = false;
   if (disk.claim !== null && disk.claim.batches-- <= 0) disk.claim = null;
   const isOurs = disk.claim?.processId === processId;
@@ -234,8 +248,14 @@ function writesClaimed({ claim }: MemoryDisk, processId: string, { puts, drops }
 }
 
 function apply(disk: MemoryDisk, { puts, drops, open, state, appends, digestDelta }: BatchTransaction): void {
-  for (const { name, bytes } of puts) disk.records.set(name, bytes);
-  for (const name of drops) disk.records.delete(name);
+  for (const { name, bytes } of puts) {
+    disk.recordsBytes += recordBytes(name, bytes) - recordBytes(name, disk.records.get(name));
+    disk.records.set(name, bytes);
+  }
+  for (const name of drops) {
+    disk.recordsBytes -= recordBytes(name, disk.records.get(name));
+    disk.records.delete(name);
+  }
   change(disk.open, open);
   for (const { from, to } of open.upTo) {
     const start = lowerBound(disk.open, from);
@@ -250,6 +270,14 @@ function apply(disk: MemoryDisk, { puts, drops, open, state, appends, digestDelt
   disk.changes.splice(0, surplus);
   disk.trimmed += surplus;
   disk.digest = (disk.digest + digestDelta) % DIGEST_MODULUS;
+}
+
+function recordBytes(name: string, bytes: Uint8Array | undefined): number {
+  return bytes === undefined ? 0 : name.length + bytes.length + RECORD_OVERHEAD_BYTES;
+}
+
+function usedBytes(disk: MemoryDisk): number {
+  return disk.recordsBytes + disk.changesBytes;
 }
 
 function change(set: string[], { adds, drops }: Membership): void {

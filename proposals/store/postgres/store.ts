@@ -12,7 +12,7 @@ import { type Link, openLink } from "./link.ts";
 import { backendReads, headReads, tombstoneIndex } from "./reads.ts";
 import type { Read } from "./session.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
-import { countKeys, readUsage } from "./usage.ts";
+import { countKeys, createSpaceReader, readUsage, tableBytes } from "./usage.ts";
 
 /** The row `head` stays locked until a commit is durable, so a second batch in flight would only wait. Batches grow instead. */
 const GROUP_COMMIT = { batchesInFlightMax: 1, batchTransactionsMax: 512 } as const;
@@ -76,6 +76,7 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
     scans: backendReads(scan),
     tombstones: tombstoneIndex(scan),
     moveNames: async () => false,
+    space: createSpaceReader(() => link.use(({ query, dialect }) => tableBytes(query, dialect)), options.capacityBytes ?? null),
     close: async () => link.close(),
   };
 }

@@ -1,9 +1,25 @@
 /** Measures the size of a replica's data, with queries that an ordinary role may run. */
+import type { StoreSpace } from "../../ports.ts";
 import type { StoreUsage } from "../database.ts";
 import { afterPrefix, stateName } from "../keys.ts";
 import type { Query } from "./connection.ts";
 import type { Dialect } from "./dialect.ts";
 import { bytea } from "./layout.ts";
+
+const SPACE_CACHE_MS = 10_000;
+
+/** `Store.space`. A measurement stats every file of the tables, so it is cached, and skipped without a capacity to compare it with. */
+export function createSpaceReader(measure: () => Promise<number>, capacityBytes: number | null): () => Promise<StoreSpace> {
+  let usedBytes: number | null = null;
+  let expiresMs = 0;
+  return async () => {
+    if (capacityBytes !== null && performance.now() >= expiresMs) {
+      expiresMs = performance.now() + SPACE_CACHE_MS;
+      usedBytes = await measure();
+    }
+    return { usedBytes, capacityBytes };
+  };
+}
 
 export async function readUsage(query: Query, dialect: Dialect): Promise<StoreUsage> {
   const [[changesBytes] = []] = await query("SELECT pg_total_relation_size(to_regclass($1))", [`${dialect.s}.changes`]);

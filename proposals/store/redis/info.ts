@@ -1,4 +1,5 @@
 /** Reads figures from the reply to INFO, and measures the store with them. */
+import type { StoreSpace } from "../../ports.ts";
 import type { StoreUsage } from "../database.ts";
 import { SETS } from "../keys.ts";
 import type { Call } from "./durability.ts";
@@ -11,6 +12,12 @@ export function infoNumber(info: string, field: string): number {
 /** The figures that Redis compares before each write. `max` is 0 without a limit. */
 export function parseMemory(info: string): { readonly used: number; readonly max: number } {
   return { used: infoNumber(info, "used_memory") - infoNumber(info, "mem_not_counted_for_evict"), max: infoNumber(info, "maxmemory") };
+}
+
+/** @param configuredBytes the setting `storeCapacity` */
+export async function readSpace(call: Call, configuredBytes: number | null): Promise<StoreSpace> {
+  const { used, max } = parseMemory(`${await call("INFO", "memory")}`);
+  return { usedBytes: used, capacityBytes: max > 0 ? Math.min(max, configuredBytes ?? max) : configuredBytes };
 }
 
 /** The status decides, because Redis does not count a rewrite that fails before its child process runs, as when the fork fails. */

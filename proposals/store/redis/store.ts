@@ -15,7 +15,7 @@ import { checkAdvisories } from "./advisories.ts";
 import { createRedis } from "./connection.ts";
 import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
-import { readUsage } from "./info.ts";
+import { readSpace, readUsage } from "./info.ts";
 import { createMaxmemoryCheck } from "./maxmemory.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { checkPermissions } from "./permissions.ts";
@@ -28,7 +28,7 @@ export type { RedisStoreOptions };
 
 /** @throws EpoxyError notReady when Redis is not reached within `connectMs`, badRequest when its URL is not valid */
 export async function openRedisStore(options: RedisStoreOptions): Promise<DatabaseStore> {
-  const { limits = defaultLimits, formats = defaultFormats } = options;
+  const { limits = defaultLimits, formats = defaultFormats, capacityBytes = null } = options;
   const prefix = options.prefix ?? "";
   const processId = `${options.processId}:${randomBytes(8).toString("hex")}`;
   const redis = createRedis({
@@ -67,7 +67,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     redis.disconnect();
     throw error;
   }
-  const store = createStore(redisBackend({ sender, scripts, redis, prefix, processId }), {
+  const store = createStore(redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes }), {
     ...options,
     counter: sender.counter(),
     limits,
@@ -94,9 +94,10 @@ type BackendParts = {
   readonly redis: Redis;
   readonly prefix: string;
   readonly processId: string;
+  readonly capacityBytes: number | null;
 };
 
-function redisBackend({ sender, scripts, redis, prefix, processId }: BackendParts): Backend {
+function redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const [open, digest] = [key(SETS.open), key(SETS.digest)];
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
@@ -140,6 +141,7 @@ function redisBackend({ sender, scripts, redis, prefix, processId }: BackendPart
       nextToMove = next ?? nextToMove;
       return next !== null;
     },
+    space: () => readSpace((...command) => sender.call(command), capacityBytes),
     async close() {
       sender.close();
       redis.disconnect();
