@@ -1,6 +1,5 @@
 /** The simulated network: regional latencies, loss, duplication, delay spikes, one-way partitions and bandwidth limits. */
-import { type PeerResponse, type Peers, PeerUnreachable } from "../proposals/ports.ts";
-import type { StopSignal } from "../proposals/stop.ts";
+import { type PeerRequestOptions, type PeerResponse, type Peers, PeerUnreachable } from "../proposals/ports.ts";
 import { assert } from "../protocol/assert.ts";
 import type { PeerReply, PeerRequest, ReplyEnvelope, RequestEnvelope } from "../protocol/messages.ts";
 import type { InstanceId, ReplicaId } from "../protocol/types.ts";
@@ -54,8 +53,6 @@ export type NetworkDeps = {
   /** A reply leaves its replica. */
   readonly onReply: (from: Process, request: PeerRequest, reply: PeerReply) => void;
 };
-
-type Options = { readonly timeoutMs: number; readonly signal?: StopSignal };
 
 export function createNetwork(deps: NetworkDeps): Network {
   const { world } = deps;
@@ -165,7 +162,7 @@ export function createNetwork(deps: NetworkDeps): Network {
     url: string,
     to: ReplicaId | 0,
     request: PeerRequest,
-    { timeoutMs, signal }: Options,
+    { timeoutMs, idleTimeoutMs = timeoutMs, signal }: PeerRequestOptions,
   ): Promise<PeerResponse> {
     return new Promise((resolve, reject) => {
       // A dead process sends nothing, and nobody awaits its promise.
@@ -187,7 +184,13 @@ export function createNetwork(deps: NetworkDeps): Network {
         if (from.alive) reject(new PeerUnreachable(why));
       };
       const abandon = () => fail("abandoned");
-      const timer: Event = world.schedule.after(timeoutMs, () => fail(`no reply within ${timeoutMs} ms`));
+      // Bytes keep arriving while a message is on a limited link.
+      const expireAfter = (leftMs: number): Event =>
+        world.schedule.after(Math.min(leftMs, idleTimeoutMs), () => {
+          if (leftMs > idleTimeoutMs && call.inFlight.size > 0) timer = expireAfter(leftMs - idleTimeoutMs);
+          else fail(`no reply within ${idleTimeoutMs} ms`);
+        });
+      let timer = expireAfter(timeoutMs);
       signal?.addEventListener("abort", abandon);
       const succeed = (response: PeerResponse) => {
         end();

@@ -20,7 +20,8 @@ const BACKOFF_MS = 250;
 const LAG_MAX = 100;
 /** Activity heartbeats skip pages, so a retry resumes from an older cursor than the failed attempt had reached. */
 const HEARTBEAT_PAGES = 4;
-const ACTIVITY_TIMEOUT_MS = 12_000;
+const HEARTBEAT_TIMEOUT_MS = 12_000;
+const ACTIVITY_TIMEOUT_MS = 600_000;
 
 export function createTemporal(world: World): Temporal {
   const memories = new Map<number, Memory>();
@@ -112,7 +113,11 @@ async function attempt<T>(world: World, datacenter: SimDatacenter, run: (process
   const process = workerOf(datacenter);
   if (process === undefined) return null;
   try {
-    return await within(world, ACTIVITY_TIMEOUT_MS, run(process));
+    const activity = run(process);
+    for (let ms = HEARTBEAT_TIMEOUT_MS; ; ms += HEARTBEAT_TIMEOUT_MS) {
+      const result = await within(world, HEARTBEAT_TIMEOUT_MS, activity);
+      if (result !== null || !process.alive || ms >= ACTIVITY_TIMEOUT_MS) return result;
+    }
   } catch (error) {
     world.trace.line([], () => `${process.name} activity failed: ${error}`);
     return null;

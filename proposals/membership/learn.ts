@@ -7,12 +7,11 @@ import { stepAcceptor } from "../../protocol/acceptor.ts";
 import { linkOf } from "../../protocol/chain.ts";
 import { digestText, parseSummary, snapshotDiffers } from "../../protocol/epoch-end.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { purgesTombstones } from "../../protocol/format.ts";
 import { covers } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
 import { ENDED_LEASE, isEnded, isLaterLease } from "../../protocol/leases.ts";
-import type { CommittedInstance, PeerReply, PeerReplyOf, PeerRequest, ReplyHeader } from "../../protocol/messages.ts";
+import type { PeerReplyOf } from "../../protocol/messages.ts";
 import { idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, Frontier, InstanceId, ReplicaId, TransferRecord, Write } from "../../protocol/types.ts";
 import type { LearnPage, Replica } from "../api.ts";
@@ -22,8 +21,8 @@ import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
-import { rangesOf } from "../sync/fetch.ts";
 import { loadMembers } from "./members.ts";
+import { fetchInstances, type Prefetch, pageAfter, prefetchPage, requestFrom, requestReply } from "./snapshot-requests.ts";
 import { allocateTransferId, countPage, getTransfer } from "./transfer-state.ts";
 
 /**
@@ -128,54 +127,6 @@ function receivedUpTo(cursor: Cursor, transfer: TransferRecord | null): string {
 }
 
 type RecordsCursor = Cursor & { readonly stage: "records" };
-type Page = PeerReplyOf<"snapshotRecords">;
-/**
- * The next page, prefetched while the previous one is stored, so that the source reads while this replica writes. `position` is how far the
- * transfer had applied the source's changes when it requested the page.
- */
-type PrefetchedPage = {
-  readonly source: ReplicaId;
-  readonly transferId: number;
-  readonly position: string;
-  readonly after: string;
-  readonly page: Promise<Page>;
-};
-
-type Prefetch = { next: PrefetchedPage | null };
-
-function requestPage(ctx: Context, source: ReplicaId, after: string): Promise<Page> {
-  return requestReply(ctx, source, { kind: "snapshotPage", cursor: after }, "snapshotRecords");
-}
-
-/**
- * Uses the prefetched page if it is still valid. A page of an older transfer may lack changes that this one does not replay. A page that
- * predates applied changes may resurrect a tombstone that they purged (TOMBSTONES step 9).
- */
-function pageAfter(
-  ctx: Context,
-  prefetch: Prefetch,
-  source: ReplicaId,
-  { copy: transferId, position, after }: RecordsCursor,
-): Promise<Page> {
-  const ahead = prefetch.next;
-  prefetch.next = null;
-  const isOfThisTransfer = ahead !== null && ahead.source === source && ahead.transferId === transferId && ahead.after === after;
-  if (isOfThisTransfer && (ahead.position === position || !purgesTombstones(ctx.identity.chain.at(-1) ?? null))) return ahead.page;
-  return requestPage(ctx, source, after);
-}
-
-function prefetchPage(
-  ctx: Context,
-  prefetch: Prefetch,
-  source: ReplicaId,
-  { copy: transferId, position }: RecordsCursor,
-  after: string,
-): void {
-  const page = requestPage(ctx, source, after);
-  // The call that uses the page gets the error, and its caller retries. This only prevents an unhandled rejection if the page is unused.
-  page.catch(() => undefined);
-  prefetch.next = { source, transferId, position, after, page };
-}
 
 async function transferRecords(ctx: Context, prefetch: Prefetch, source: ReplicaId, given: RecordsCursor): Promise<LearnPage> {
   const [transfer = null] = await ctx.store.read("copied", [""]);
@@ -347,45 +298,4 @@ async function completeTransfer(ctx: Context, { transferId, stored, prefix, abov
   await refreshProgress(ctx);
   await loadMembers(ctx);
   await ctx.enterNewestEpoch();
-}
-
-/** Fetches all of these instances. The snapshot includes their effects, so one that is missing from the log would be executed twice. */
-async function fetchInstances(ctx: Context, source: ReplicaId, ids: readonly InstanceId[]): Promise<readonly CommittedInstance[]> {
-  const found = new Map<InstanceId, CommittedInstance>();
-  for (let left = ids; left.length > 0; left = left.filter((id) => !found.has(id))) {
-    const { instances } = await requestReply(ctx, source, { kind: "downloadInstances", ranges: rangesOf(left) }, "instances");
-    const hasProgress = instances.some(({ id }) => !found.has(id) && ids.includes(id));
-    if (!hasProgress)
-      throw new EpoxyError(
-        "notReady",
-        `replica ${source} no longer has the instances that its snapshot ends with: the transfer must restart`,
-      );
-    for (const instance of instances) found.set(instance.id, instance);
-  }
-  return [...found.values()];
-}
-
-async function requestReply<K extends PeerReply["kind"]>(
-  ctx: Context,
-  source: ReplicaId,
-  request: PeerRequest,
-  kind: K,
-): Promise<PeerReplyOf<K>> {
-  return (await requestFrom(ctx, source, request, kind)).reply;
-}
-
-type SourceResponse<K extends PeerReply["kind"]> = { readonly header: ReplyHeader; readonly reply: PeerReplyOf<K> };
-
-/** Like `requestReply`, but also returns the header, which has the source's epoch. */
-async function requestFrom<K extends PeerReply["kind"]>(
-  ctx: Context,
-  source: ReplicaId,
-  request: PeerRequest,
-  kind: K,
-): Promise<SourceResponse<K>> {
-  const response = await ctx.peers.request(source, request, { timeoutMs: ctx.limits.downloadTimeoutMs, signal: ctx.stop.signal });
-  const { header, reply } = response;
-  if (reply.kind !== kind)
-    throw new EpoxyError("notReady", `replica ${source} replied: ${reply.kind === "refused" ? reply.message : reply.kind}`);
-  return { header, reply: reply as PeerReplyOf<K> };
 }

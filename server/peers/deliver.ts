@@ -48,6 +48,8 @@ export type Route = {
 export type Outgoing = {
   readonly request: PeerRequest;
   readonly deadlineMs: number;
+  /** Only for requests that are posted alone (`isSlow`). */
+  readonly idleTimeoutMs: number | null;
   readonly traces: ReadonlySet<string> | null;
   resolve(response: PeerResponse): void;
   reject(error: Error): void;
@@ -165,7 +167,8 @@ function transmit(
   const path = peerPath(version);
   const signed = signPeerRequest({ secrets: deps.secrets.now(), path, sender, wallMs: deps.clock.wallMs(), body });
   const headers = { "content-type": PEER_CONTENT_TYPE, ...signed, ...traceHeaders(traces) };
-  post(deps.clock, link.pool, { path: `${link.basePath}${path}`, headers, body, deadlineMs }).then(onEnd, onEnd);
+  const idleTimeoutMs = batch[0]?.idleTimeoutMs ?? null;
+  post(deps.clock, link.pool, { path: `${link.basePath}${path}`, headers, body, deadlineMs, idleTimeoutMs }).then(onEnd, onEnd);
 }
 
 function refusalOf(link: Route, response: Posted): { readonly error: PeerRefused; readonly versions: readonly number[] } {

@@ -85,7 +85,7 @@ export const tombstones: readonly Mutant[] = [
   ),
   mutant(
     "a learner keeps a page that is older than the changes it has",
-    "proposals/membership/learn.ts",
+    "proposals/membership/snapshot-requests.ts",
     "ahead.position === position ||",
     "ahead.position !== null ||",
     "proposals/learning: a prefetched page is fetched again",

@@ -159,7 +159,8 @@ export async function createMemoryCluster({
     };
     // Quorum calls rely on a request ending at its timeout, however long its transit takes.
     const send: typeof exchange = async (url, to, request, options) => {
-      const response = await within(clock, exchange(url, to, request, options), options.timeoutMs, undefined);
+      const timeoutMs = options.idleTimeoutMs ?? options.timeoutMs;
+      const response = await within(clock, exchange(url, to, request, { ...options, timeoutMs }), timeoutMs, undefined);
       if (response === null) throw new PeerUnreachable(`${url} did not reply`);
       return response;
     };
