@@ -49,6 +49,8 @@ export type Cache = {
   set(kind: RecordKind, id: string, entry: CacheEntry, before?: CacheEntry | null): void;
   /** Removes this entry, but not one that has replaced it since. */
   drop(kind: RecordKind, id: string, entry: CacheEntry): void;
+  /** Removes the entry of this record if it is confirmed. */
+  evict(kind: RecordKind, id: string): void;
   /** Removes all confirmed entries. */
   dropConfirmed(): void;
   count(): number;
@@ -135,6 +137,10 @@ export function createCache({ entriesMax, bytesMax }: { readonly entriesMax: num
     drop(kind, id, entry) {
       if (entry.generation === young.number) remove(young, kind, id, entry);
       else if (entry.generation === old.number) remove(old, kind, id, entry);
+    },
+    evict(kind, id) {
+      const entry = getFrom(young.entries, kind, id) ?? getFrom(old.entries, kind, id);
+      if (entry?.confirmed === true) remove(entry.generation === young.number ? young : old, kind, id, entry);
     },
     dropConfirmed() {
       [young, old] = [next(old, young), next()];

@@ -66,6 +66,7 @@ type StartOptions = {
   readonly store?: (store: Store) => Store;
   /** Replaces some of the clocks of this process. */
   readonly clocks?: Partial<Clock>;
+  readonly meter?: Parameters<typeof createReplica>[0]["meter"];
   readonly cacheEntriesMax?: number;
   readonly permissions?: StorePermissions;
 };
@@ -186,6 +187,7 @@ export async function createMemoryCluster({
       store: wrap = (store) => store,
       permissions,
       clocks,
+      meter,
       ...cache
     }: StartOptions = {},
   ): Promise<Process> {
@@ -233,7 +235,7 @@ export async function createMemoryCluster({
         random,
         workflows,
         log,
-        meter: { count: quiet, observe: quiet },
+        meter: meter ?? { count: quiet, observe: quiet },
       },
       { build: "test", processName: name, loops, onFatal: (error) => broken.push(error) },
     );
