@@ -56,23 +56,25 @@ export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read"
 
 /**
  * A page ends at `limit` entries and folders, or at limits.pageBytesMax, but has at least one. It also ends after limits.listNamesMax
- * names, even without an entry, because thousands of consecutive keys may be tombstones.
+ * names, even without an entry, because a store whose index of live keys is incomplete may return thousands of consecutive tombstones.
  */
 async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombstones }: Omit<ListInput, "read">): Promise<ListPage> {
   const entries: KeyEntry[] = [];
   const folders: Key[] = [];
   let bytes = 0;
   let next = after;
+  const isListed = (state: KeyState | null | undefined): state is KeyState =>
+    state != null && (state.value !== null || tombstones === true);
   for (let scanned = 0; scanned < ctx.limits.listNamesMax; ) {
     // With folders, most of the names that are read may be in the first one.
-    const together = delimiter === "" ? countTogether(scanned, bytes, ctx.limits) : countTogether(0, 0, ctx.limits);
+    const together = folders.length === 0 ? countTogether(scanned, bytes, ctx.limits) : countTogether(0, 0, ctx.limits);
     const count = scanned === 0 ? Math.min(limit + 1, together) : together;
-    const keys = (await ctx.store.recordIds("value", { prefix, after: next, limit: count })) as Key[];
-    const states = await ctx.store.read("value", keys);
+    const keys = (await ctx.store.recordIds("value", { prefix, after: next, limit: count, live: !tombstones })) as Key[];
+    const states = await (delimiter === "" ? ctx.store.read("value", keys) : readLevel(ctx, keys, { prefix, delimiter }, isListed));
     for (const [i, key] of keys.entries()) {
       const state = states[i];
       // The empty key has the members of the cluster. The rest of a folder that was found may still be among these names.
-      if (key !== "" && state != null && (state.value !== null || tombstones) && (next === null || key > next)) {
+      if (key !== "" && isListed(state) && (next === null || key > next)) {
         const folder = folderOf(key, prefix, delimiter);
         bytes += folder === null ? key.length + (state.value?.byteLength ?? 0) : folder.length;
         const found = entries.length + folders.length;
@@ -86,6 +88,28 @@ async function readPage(ctx: Context, { prefix, after, limit, delimiter, tombsto
     scanned += keys.length;
   }
   return { entries, folders, next };
+}
+
+/** The records of `keys`. One listed key proves that its folder exists, so the rest of a folder is read only if its first key is not listed. */
+async function readLevel(
+  { store }: Context,
+  keys: readonly Key[],
+  { prefix, delimiter }: Pick<ListInput, "prefix" | "delimiter">,
+  isListed: (state: KeyState | null) => boolean,
+): Promise<(KeyState | null)[]> {
+  const rowOf = (key: Key): Key => folderOf(key, prefix, delimiter) ?? key;
+  const states = new Map<Key, KeyState | null>();
+  const found = new Set<Key>();
+  const read = async (some: readonly Key[]): Promise<void> => {
+    if (some.length === 0) return;
+    for (const [i, state] of (await store.read("value", some)).entries()) {
+      states.set(some[i] as Key, state);
+      if (isListed(state)) found.add(rowOf(some[i] as Key));
+    }
+  };
+  await read(keys.filter((key, i) => i === 0 || rowOf(key) !== rowOf(keys[i - 1] as Key)));
+  await read(keys.filter((key) => !states.has(key) && !found.has(rowOf(key))));
+  return keys.map((key) => states.get(key) ?? null);
 }
 
 /** The key up to the first delimiter after the prefix; null if it has none there. */

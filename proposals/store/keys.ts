@@ -67,6 +67,7 @@ export function outcomesName(processId: string): string {
 
 const STATE_PREFIXES = { value: "k", row: "i", bucket: "b", lease: "l" } as const satisfies Record<ReplicatedKind, string>;
 const STATE_KINDS = new Map(Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [prefix as string, kind as ReplicatedKind]));
+export const VALUE_PREFIX: string = STATE_PREFIXES.value;
 export const ATTACHMENT_PREFIX = "x";
 const LEASE_DIGITS = 32;
 

@@ -15,6 +15,7 @@ import {
   transactionWrites,
   writesAnything,
 } from "./backend.ts";
+import { VALUE_PREFIX } from "./keys.ts";
 import { createChecksumCodec, hasTag, type RecordCodec } from "./record-codec.ts";
 import { createStore, type StoreOptions, type TransactionalStore } from "./transaction.ts";
 
@@ -30,6 +31,8 @@ export type MemoryDisk = {
   /** Ascending. */
   readonly open: string[];
   readonly state: string[];
+  /** The members of `state` that are keys and not tombstones. */
+  readonly live: string[];
   readonly changes: Uint8Array[];
   /** Number of entries removed from the front of `changes`. */
   trimmed: number;
@@ -61,6 +64,7 @@ export function createMemoryDisk({
     records: new Map(),
     open: [],
     state: [],
+    live: [],
     changes: [],
     trimmed: 0,
     changesMax,
@@ -147,7 +151,7 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     commit: (batch) => operate("commit", () => execute(disk, processId, batch)),
     openMembers: (after, limit) =>
       operate("read", () => slice(disk.open, { from: after ?? "", exclusive: after !== null, before: null }, limit)),
-    stateMembers: (range, limit) => operate("read", () => slice(disk.state, range, limit)),
+    stateMembers: (range, limit) => operate("read", () => slice(range.live ? disk.live : disk.state, range, limit)),
     firstPosition: () => operate("read", () => disk.trimmed + 1),
     entries: ({ from, step, limit, bytesMax }) =>
       operate("read", () => {
@@ -247,7 +251,7 @@ function writesClaimed({ claim }: MemoryDisk, processId: string, { puts, drops }
   return drops.includes(claim.name) || puts.some(({ name }) => name === claim.name);
 }
 
-function apply(disk: MemoryDisk, { puts, drops, open, state, appends, digestDelta }: BatchTransaction): void {
+function apply(disk: MemoryDisk, { puts, drops, open, state, tombstones, appends, digestDelta }: BatchTransaction): void {
   for (const { name, bytes } of puts) {
     disk.recordsBytes += recordBytes(name, bytes) - recordBytes(name, disk.records.get(name));
     disk.records.set(name, bytes);
@@ -262,6 +266,10 @@ function apply(disk: MemoryDisk, { puts, drops, open, state, appends, digestDelt
     disk.open.splice(start, lowerBound(disk.open, `${to}\0`) - start);
   }
   change(disk.state, state);
+  change(disk.live, {
+    adds: state.adds.filter((name) => name.startsWith(VALUE_PREFIX)).concat(tombstones?.drops ?? []),
+    drops: state.drops.concat(tombstones?.adds ?? []),
+  });
   disk.changes.push(...appends);
   for (const bytes of appends) disk.changesBytes += bytes.length;
   let surplus = 0;

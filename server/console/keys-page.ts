@@ -22,7 +22,7 @@ export type KeyRow =
 export type KeysPage = {
   /** In byte order. A page may have few rows, or none, before the end. */
   readonly rows: readonly KeyRow[];
-  /** The names that were examined, tombstones included. */
+  /** The names that were examined. They include tombstones only while the index of live keys is incomplete. */
   readonly scanned: number;
   /** null at the end. */
   readonly cursor: string | null;
@@ -50,7 +50,7 @@ const NAMES_TOGETHER = { listing: ROWS_MAX + 1, search: 1_000 };
 const PROBE_MAX = 32;
 
 /**
- * Unlike `replica.list`, it selects by name before it reads a record, so it loads only the listed keys and one key of each folder.
+ * It selects by name before it reads a record, so it loads only the listed keys and one key of each folder.
  *
  * @throws EpoxyError notReady
  */
@@ -60,7 +60,7 @@ export async function keysPage(deps: Deps, query: KeysQuery): Promise<Omit<KeysP
   let isAtEnd = false;
   await assertHasData(deps);
   while (!isAtEnd && !isFull(deps, scan) && scan.scanned < NAMES_MAX) {
-    const names = (await deps.store.recordIds("value", { prefix: query.prefix, after: scan.next, limit })) as Key[];
+    const names = (await deps.store.recordIds("value", { prefix: query.prefix, after: scan.next, limit, live: true })) as Key[];
     const isExhausted = await addRows(deps, query, scan, names);
     const last = names.at(-1);
     if (isExhausted && last !== undefined && last > (scan.next ?? "")) scan.next = last;

@@ -43,7 +43,7 @@ for (let window = 0; window < Number(options.windows); window++) {
   for (let left = Number(options["window-ms"]); left > 0; left -= 20) {
     await pause(20);
     // The in-memory store keeps this set as an array, whose growth would dominate the measurement.
-    for (const datacenter of DATACENTERS) cluster.datacenter(datacenter).disk.state.length = 0;
+    for (const datacenter of DATACENTERS) for (const index of ["state", "live"]) cluster.datacenter(datacenter).disk[index].length = 0;
   }
   const { user, system } = process.cpuUsage(usage);
   costs.push(Math.round((user + system) / Math.max(1, proposals - before)));

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Command } from "../../protocol/types.ts";
 import type { Seen } from "../cli/api-stub.ts";
+import { withoutLiveIndex } from "../proposals/store-harness.ts";
 import { virtualClient } from "../support/clients.ts";
 import { overrideLimits } from "../support/limits.ts";
 import { set } from "../support/virtual-cluster.ts";
@@ -95,6 +96,7 @@ test("a full last page, and a page of only tombstones, are recorded too", async 
   await write(...Array.from({ length: 512 }, (_, i) => `f/${1_000 + i}`));
   const full = await remove(1, "prefix=f/&limit=512", "full");
   assert.deepEqual([full.deleted, await remove(1, `prefix=f/&cursor=${full.cursor}`, "full")], [512, { deleted: 0, cursor: null }]);
+  for (const datacenter of [1, 2, 3]) withoutLiveIndex(cluster.datacenter(datacenter).disk);
   const undo = overrideLimits(cluster.limits, { listNamesMax: 50, listEmptyMax: 1 });
   const empty = await remove(1, "prefix=f/", "empty");
   assert.deepEqual([empty.deleted, typeof empty.cursor], [0, "string"]);

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { type ListAllOptions, NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/client.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { startStub } from "../cli/api-stub.ts";
+import { withoutLiveIndex } from "../proposals/store-harness.ts";
 import { fakeApp, fakeReplica } from "../server/fake-replica.ts";
 import { steadyClient, virtualClient } from "../support/clients.ts";
 import { overrideLimits } from "../support/limits.ts";
@@ -44,6 +45,7 @@ test("lists, counts and deletes keys by prefix across pages", async (t) => {
   assert.equal(await client.count({ read }), 4);
   assert.equal(await client.deletePrefix("many/"), 0);
 
+  for (const datacenter of [1, 2, 3]) withoutLiveIndex(cluster.datacenter(datacenter).disk);
   const undo = overrideLimits(cluster.limits, { listNamesMax: 300, listEmptyMax: 1 });
   await client.put("many/z", "v");
   const first = await client.list({ prefix: "many/", read });

@@ -1,5 +1,6 @@
 /** The fixtures of the Store tests: storage with processes on it, and records to put there. */
 import type { Transaction } from "../../proposals/ports.ts";
+import type { MemoryDisk } from "../../proposals/store/memory.ts";
 import type { TransactionalStore } from "../../proposals/store/transaction.ts";
 import { instanceId, instanceName, replicaId, slot } from "../../protocol/ids.ts";
 import type { Epoch, InstanceRecord, Key, Progress, Write } from "../../protocol/types.ts";
@@ -56,3 +57,8 @@ export const putAll =
   };
 
 export type CheckFn = (title: string, body: (harness: Harness) => Promise<void>) => void;
+
+/** Makes scans of the live keys return tombstones too, as Redis does before cluster format 9. */
+export function withoutLiveIndex(disk: MemoryDisk): void {
+  Object.defineProperty(disk, "live", { get: () => [...disk.state] });
+}

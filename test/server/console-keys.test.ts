@@ -71,6 +71,8 @@ test("pages have each key and folder once, without tombstones, and end early at 
   const expected = [...numbered("p/", 250).filter((key) => key !== "p/070"), "p/", "p//", "p/060/"].sort();
   const keysOf = async (query: string) => (await all(query)).flatMap(({ keys }) => keys);
   assert.deepEqual(await keysOf("prefix=p/"), expected);
+  const [folder] = await all("prefix=p/060/");
+  assert.deepEqual([folder.keys, folder.names, folder.records], [["p/060/kept"], 1, 1]);
   assert.deepEqual(await keysOf("prefix=p/&search=p"), ["p/060/kept"]);
   assert.deepEqual(
     await keysOf("search=1"),

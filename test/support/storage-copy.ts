@@ -4,5 +4,14 @@ import type { MemoryDisk } from "../../proposals/store/memory.ts";
 export function copyMemoryDisk(disk: MemoryDisk): MemoryDisk {
   const outcomes = new Map([...disk.outcomes].map(([id, kept]) => [id, new Map(kept)]));
   const { open, state, changes } = disk;
-  return { ...disk, records: new Map(disk.records), open: [...open], state: [...state], changes: [...changes], outcomes, watch: null };
+  return {
+    ...disk,
+    records: new Map(disk.records),
+    open: [...open],
+    state: [...state],
+    live: [...disk.live],
+    changes: [...changes],
+    outcomes,
+    watch: null,
+  };
 }

@@ -203,7 +203,7 @@ describe("the console's keys", { skip: noBrowser }, () => {
     assert.ok(loads <= 1 + (performance.now() - startMs) / 1_000, `${loads} requests`);
   });
 
-  test("a search continues over many requests, and can be stopped; a listing continues over tombstones", async (t) => {
+  test("a search continues over many requests, and can be stopped; a listing omits a folder of tombstones", async (t) => {
     const { places } = await servedCluster(t, {}, { limits: { listNamesMax: 8 } });
     const client = clientAt(t, places[0].apiUrl, adminToken);
     await putAll(client, [...numbered("deleted/", 40), ...numbered("match/", 70)]);
