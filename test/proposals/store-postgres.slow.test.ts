@@ -131,7 +131,12 @@ describe("postgres store: the fold", () => {
           );
           for (const isApplied of verdicts) counts[isApplied ? "applied" : "refused"]++;
           const stateOf = (one: typeof memory | typeof database) =>
-            Promise.all([one.read(NAMES), one.openMembers(null, 9), one.digest(), one.entries(Math.max(0, disk.changes.length - 9), 9)]);
+            Promise.all([
+              one.read(NAMES),
+              one.openMembers(null, 9),
+              one.digest(),
+              one.entries({ from: Math.max(1, disk.changes.length - 8), step: 1, limit: 9, bytesMax: 2 ** 20 }),
+            ]);
           assert.deepEqual(await stateOf(database), await stateOf(memory), `batch ${number}`);
         }
       } finally {
