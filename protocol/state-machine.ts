@@ -225,7 +225,7 @@ function add(state: State, key: Key, before: KeyState, value: Bytes): void {
 
 export function meets(state: KeyState, expect: Expectation): boolean {
   if (expect.kind === "version") return state.version === expect.version;
-  if (expect.kind === "permanent") return state.value !== null && state.lease === undefined;
+  if (expect.kind === "permanent") return state.lease === undefined;
   const isOneOf = expect.values.some((value) => sameBytes(value, state.value));
   if (expect.kind === "oneOf") return isOneOf;
   return (isOneOf || (state.value !== null && expect.versions.includes(state.version))) === expect.isListed;

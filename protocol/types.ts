@@ -34,7 +34,7 @@ export type Frontier = readonly (readonly [ReplicaId, Slot])[];
 export type Expectation =
   | { readonly kind: "oneOf"; readonly values: readonly (Bytes | null)[] }
   | { readonly kind: "version"; readonly version: number }
-  /** The key exists and has no lease. Since format 8. */
+  /** The key has no lease, which is also true of an absent key. Since format 8. */
   | { readonly kind: "permanent" }
   /** Whether the key has one of these values, or any value with one of these versions, must be `isListed`. Since format 3. */
   | {

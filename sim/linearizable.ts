@@ -162,7 +162,7 @@ function text(bytes: Uint8Array | null): string | null {
 function expectation(expect: Expectation): checker.Expectation {
   if (expect.kind === "version") return { expectVersion: expect.version };
   // The keys of a history never have a lease.
-  if (expect.kind === "permanent") return { expectNoneOf: [null] };
+  if (expect.kind === "permanent") return { expectNoneOf: [] };
   return expect.kind === "oneOf" ? { expectOneOf: expect.values.map(text) } : { expectNoneOf: expect.values.map(text) };
 }
 

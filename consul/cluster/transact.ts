@@ -77,7 +77,9 @@ async function commit<P extends Plan>(
       plan = decide(viewOf(states));
       if (plan.writes.length === 0) return { plan, view: viewOf(states), versions: new Map() };
     }
-    const isContended = (plan.busy?.size ?? 0) > 0 || plan.writes.some(isBlindSet);
+    const busyKeys = plan.busy?.size ?? 0;
+    // A busy key takes a second check and a read, for which the very largest transactions have no room.
+    const isContended = (busyKeys > 0 || plan.writes.some(isBlindSet)) && states.length + 2 * busyKeys <= fixedLimits.commandsMax;
     const canExcludeLeases = isContended && (await epoxy.supportsExpectPermanent(limit().timeoutMs));
     const [result] = (await client.txn(txnOf(states, plan, canExcludeLeases), limit())).results;
     if (result?.ok) return committedOf(plan, states, result.results ?? []);
@@ -106,7 +108,10 @@ function viewOf(states: readonly Stored[]): View {
 function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, canExcludeLeases: boolean): Omit<TxnJson, "kind"> {
   const blindSets = writes.filter(isBlindSet).map(({ key }) => key);
   const permanent = new Set(canExcludeLeases ? [...busy, ...blindSets] : []);
-  const blind = new Set(writes.flatMap(({ key, isBlind }) => (isBlind && !permanent.has(key) ? key : [])));
+  const view = viewOf(states);
+  // An absent key is always checked before a write, since a native client may be taking it as a lock.
+  const isUnchecked = ({ key, value, isBlind }: Write) => isBlind && !permanent.has(key) && (value === null || view(key).value !== null);
+  const blind = new Set(writes.filter(isUnchecked).map(({ key }) => key));
   // Reads commute, so the fences order this write against prefix reads, but not against other writes (step 8).
   const fences = new Set([ROOT_FENCE, ...writes.flatMap(({ key }) => (key.startsWith(CONSUL_PREFIX) ? [] : fenceOf(key)))]);
   const expectationOf = ({ key, value, version }: Stored): Expect => {
@@ -116,7 +121,10 @@ function txnOf(states: readonly Stored[], { writes, busy = new Set() }: Plan, ca
     return value === null && !guardsBusyKey ? { expectOneOf: [null] } : { expectVersion: version };
   };
   return {
-    checks: states.filter(({ key }) => !blind.has(key)).map((state) => ({ key: state.key, ...expectationOf(state) })),
+    checks: [
+      ...states.filter(({ key }) => !blind.has(key)).map((state) => ({ key: state.key, ...expectationOf(state) })),
+      ...[...busy].filter((key) => canExcludeLeases && !blindSets.includes(key)).map((key) => ({ key, expectNoneOf: [null] })),
+    ],
     commands: [...Array.from(busy, get), ...writes.map(commandOf), ...Array.from(fences, get)],
   };
 }

@@ -59,11 +59,8 @@ export function planTransaction(
   for (const [key, { item, index, lock }] of after) {
     const old = before.get(key) as KeyState;
     const verbs = operations.flatMap((operation) => (operation.key === key ? operation.verb : [])).join();
-    // A first attempt and an absent key are checked, since a native client may be attaching a lease or taking a lock.
-    const isBlind =
-      ((verbs === "set" && old.item !== null && changed.has(key)) || verbs === "delete") &&
-      old.lock === null &&
-      view(key).lease === undefined;
+    // A first attempt is checked, since a native client may be attaching a lease.
+    const isBlind = ((verbs === "set" && changed.has(key)) || verbs === "delete") && old.lock === null && view(key).lease === undefined;
     // A plain write keeps a native lease, as it keeps a lock.
     const lease = item?.session != null && item.session === old.item?.session ? view(key).lease : undefined;
     const value = item && encodeConsulValue(lease === undefined ? item : { ...item, session: null });

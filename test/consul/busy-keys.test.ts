@@ -101,7 +101,7 @@ for (const newestFormat of [7, 8])
     assert.deepEqual([await near.put(`hot?acquire=${session}`), (await native.get("hot")).value], [false, "native"]);
     const checked = native.checkAndSet("absent", { expectPermanent: true }, "v");
     if (newestFormat === 7) await assert.rejects(checked, /need format 8/);
-    else assert.equal((await checked).results[0].ok, false);
+    else assert.equal((await checked).results[0].ok, true);
   });
 
 test("CONSUL 3b: a retried write keeps a native lease that arrives meanwhile", async (t) => {

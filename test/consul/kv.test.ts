@@ -52,11 +52,13 @@ test("CONSUL 3b: concurrent writers abort each other only once, and keep a concu
   const { gatewayAt } = await consulCluster(t);
   const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
   await one.put("k");
-  one.sent.length = 0;
-  one.before(/proposals/, () => two.put("k", "a"));
-  one.before(/proposals/, () => two.remove("k"));
-  await one.put("k", "b");
-  assert.equal(one.sent.filter((text) => text.includes("proposals")).length, 2);
+  const rivals = [() => two.put("k", "a"), () => two.remove("k")];
+  for (const order of [rivals, rivals.toReversed()]) {
+    one.sent.length = 0;
+    for (const rival of order) one.before(/proposals/, rival);
+    await one.put("k", "b");
+    assert.equal(one.sent.filter((text) => text.includes("proposals")).length, 2);
+  }
   const session = await two.session();
   one.before(/proposals/, () => two.put(`k?acquire=${session}`));
   await one.put("k", "c");

@@ -315,7 +315,7 @@ export function writeExpectListed(bc: bare.ByteCursor, x: ExpectListed): void {
 }
 
 /**
- * The key exists and has no lease.
+ * The key is absent or has no lease.
  */
 export type ExpectPermanent = { readonly kind: "permanent" }
 
