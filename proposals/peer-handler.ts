@@ -35,6 +35,7 @@ import { readLocal } from "./read/local.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import { committedIn } from "./sync/catch-up.ts";
 import type { Syncer } from "./sync/syncer.ts";
+import { priorityOfMessage } from "./write/space-priority.ts";
 
 export async function handleEnvelope(ctx: Context, syncer: Syncer, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
   const { header } = envelope;
@@ -235,6 +236,7 @@ type AcceptorStep = {
 export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Promise<AcceptorReply> {
   const executeIt = executeInFewRuns(ctx, request.id);
   ctx.failpoint?.(`${request.kind} received`);
+  const options = { priority: () => priorityOfMessage(ctx, request) };
   const { reply, commits, executed, implied } = await ctx.store.transact((tx): AcceptorStep => {
     if ("payload" in request) tx.need(() => touchedBy(request.id, request.payload));
     else if ("value" in request) tx.need(() => touchedBy(request.id, request.value));
@@ -247,7 +249,7 @@ export async function handleAcceptor(ctx: Context, request: AcceptorRequest): Pr
       executed: commits ? executeIt(tx) : null,
       implied: impliedCommit(tx, request, step.reply, ctx.limits),
     };
-  });
+  }, options);
   ctx.failpoint?.(`${request.kind} written`);
   // The sender of a commit does not wait for what follows it.
   if (commits) void followCommit(ctx, request.id, executed);

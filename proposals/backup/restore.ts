@@ -93,6 +93,7 @@ function putAll(
   entries: readonly BackupEntry[],
   place: string,
 ): Promise<{ readonly isNew: number; readonly digest: bigint }> {
+  const options = { priority: () => "write" as const };
   return store.transact((tx) => {
     refuseNamed(tx, place);
     tx.need(() =>
@@ -116,7 +117,7 @@ function putAll(
       tx.put({ kind: "lease", id: record.lease, record: lease });
     }
     return { isNew, digest: digestOfSum(sum) };
-  });
+  }, options);
 }
 
 async function refuseUsed(store: Store, place: string): Promise<void> {

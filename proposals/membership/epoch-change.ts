@@ -197,6 +197,7 @@ async function mayEnter(ctx: Context, parts: Dependencies, { epoch, copiedIn, di
  */
 async function commitNopsOutsideK(ctx: Context): Promise<void> {
   const ids = await outsideK(ctx);
+  const options = { priority: () => "essential" as const };
   for (let at = 0; at < ids.length; at += ctx.limits.catchUpBatch) {
     const page = ids.slice(at, at + ctx.limits.catchUpBatch);
     const { wrong, nops } = await ctx.store.transact((tx) => {
@@ -207,7 +208,7 @@ async function commitNopsOutsideK(ctx: Context): Promise<void> {
         wrong: reply,
         nops: writes.flatMap((write) => (write.kind === "instance" && write.record !== null ? [write.record] : [])),
       };
-    });
+    }, options);
     for (const id of wrong)
       ctx.fatal(new Contradiction(`instance ${instanceName(id)} was committed as a command, but its epoch was closed without it`));
     // The next instances of this replica have these Nops below their floors. The others could not execute those without knowing the Nops.

@@ -12,6 +12,7 @@ import type { Attempt } from "./attempt.ts";
 import { type Backend, type BatchOutcome, type BatchTransaction, transactionWrites } from "./backend.ts";
 import { type Cache, type CacheEntry, GUESSED_ABSENT } from "./cache.ts";
 import type { Touched } from "./derive.ts";
+import { isStorageFull } from "./reserve.ts";
 
 const QUEUE_MAX = 50_000;
 const BATCH_TRANSACTIONS_MAX = 128;
@@ -35,6 +36,7 @@ type Queued = {
   readonly attempt: Attempt;
   /** The only session that it may be sent in. */
   readonly session: number | null;
+  readonly usesReserve: boolean;
   resolve(lost: readonly Touched[] | null): void;
   reject(error: unknown): void;
 };
@@ -43,10 +45,11 @@ export type Committer = {
    * Puts what the attempt wrote in the cache at once, and sends the attempt to the backend.
    *
    * @param mayWaitMs how long it may be held back to share a batch with a more urgent one
+   * @param usesReserve it was admitted to a full store, so its batch may exceed the database's limit
    * @returns null if it was applied, otherwise the reads that were out of date
    * @throws as Backend.commit
    */
-  commit(attempt: Attempt, mayWaitMs: number): Promise<readonly Touched[] | null>;
+  commit(attempt: Attempt, mayWaitMs: number, usesReserve: boolean): Promise<readonly Touched[] | null>;
   /**
    * Admits a transaction, and returns the session that it is tied to. The next session may lead to a database that has lost commits, and a
    * write would hide that from the voters (decision 19).
@@ -101,7 +104,8 @@ export function createCommitter({
   async function send(taken: readonly Queued[], number: number): Promise<void> {
     sentBatches.add(taken);
     try {
-      const outcome = await backend.commit({ number, transactions: taken.map(({ attempt }) => attempt.transaction) });
+      const usesReserve = taken.some((one) => one.usesReserve);
+      const outcome = await backend.commit({ number, usesReserve, transactions: taken.map(({ attempt }) => attempt.transaction) });
       sentBatches.delete(taken);
       applyOutcome(taken, outcome);
     } catch (error) {
@@ -171,7 +175,7 @@ export function createCommitter({
 
   /** If the database has no space left, attempts that need none (they only read or delete) run again without those that do. */
   function fail(taken: readonly Queued[], error: unknown): void {
-    const isFull = error instanceof EpoxyError && error.code === "storageFull";
+    const isFull = isStorageFull(error);
     const anyGrows = taken.some(({ attempt }) => grows(attempt.transaction));
     for (const one of taken) {
       if (!isFull || !anyGrows || grows(one.attempt.transaction)) {
@@ -205,12 +209,12 @@ export function createCommitter({
   }
 
   return {
-    commit(attempt, mayWaitMs) {
+    commit(attempt, mayWaitMs, usesReserve) {
       const { checks } = attempt.transaction;
       if (checks.length === 0 && !transactionWrites(attempt.transaction)) return Promise.resolve(null);
       for (const { kind, id, before, after } of attempt.writes) if (after !== null) cache.set(kind, id, after, before);
       return new Promise((resolve, reject) => {
-        const one = { attempt, session: backend.session(), resolve, reject };
+        const one = { attempt, session: backend.session(), usesReserve, resolve, reject };
         if (mayWaitMs === 0 || later === undefined) return enqueue(one);
         heldBack.push(one);
         if (heldBack.length === 1) later(mayWaitMs, enqueue);

@@ -17,6 +17,7 @@ import {
 } from "./backend.ts";
 import { VALUE_PREFIX } from "./keys.ts";
 import { createChecksumCodec, hasTag, type RecordCodec } from "./record-codec.ts";
+import { storageFull } from "./reserve.ts";
 import { createStore, type StoreOptions, type TransactionalStore } from "./transaction.ts";
 
 /** How many batches a claim lasts at most. There is no clock here, unlike in Redis. */
@@ -24,6 +25,8 @@ const CLAIM_BATCHES = 32;
 
 /** About what Redis needs for a record besides its name and its bytes. */
 const RECORD_OVERHEAD_BYTES = 64;
+/** Scaled down, as the capacities of simulated stores are. */
+const RESERVE_BYTES_MIN = 64 * 1024;
 
 /** The durable contents. They outlive the process that wrote them, and several processes may share them. */
 export type MemoryDisk = {
@@ -169,6 +172,12 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     moveNames: async () => false,
     // Not an operation, so that measuring draws no latency or fault and leaves a seed's schedule as it is.
     space: async () => (isDead ? never() : { usedBytes: usedBytes(disk), capacityBytes: disk.capacityBytes }),
+    quota: () =>
+      operate("read", () => ({
+        usedBytes: usedBytes(disk),
+        limitBytes: disk.capacityBytes ?? Infinity,
+        reserveBytesMin: RESERVE_BYTES_MIN,
+      })),
     close: async () => {
       isDead = true;
     },
@@ -219,9 +228,8 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     if (known.number === batch.number) return known.outcome;
     if (known.number > batch.number) throw new StoreInDoubt(`the outcome of batch ${batch.number} is no longer kept`);
   }
-  if (canWrite && disk.capacityBytes !== null && usedBytes(disk) > disk.capacityBytes) {
-    if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0))
-      throw new EpoxyError("storageFull", "the store is full");
+  if (disk.capacityBytes !== null && batch.usesReserve !== true && usedBytes(disk) > disk.capacityBytes) {
+    if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0)) throw storageFull();
   }
   let applied = false;
   if (disk.claim !== null && disk.claim.batches-- <= 0) disk.claim = null;

@@ -3,6 +3,7 @@
  * requests queue for the next. A single request waits for no other, and the more requests there are, the less each one costs.
  */
 
+import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
 import type { Command, InstanceId } from "../../protocol/types.ts";
 import { entryWeight } from "../../protocol/wire/weight.ts";
@@ -11,6 +12,7 @@ import type { AwaitedOutcome } from "../execution/outcome.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Submitted } from "./lead.ts";
+import { priorityOfRequests } from "./space-priority.ts";
 import type { ClientRequest, SubmittedBatch } from "./submit.ts";
 
 /** Where a request was placed: its instance, its index among the entries there, and the outcome of that instance. */
@@ -76,7 +78,10 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
       else leadBatch(parts, among(submitted.requests), submitted.own);
       for (const other of submitted.others) void sendBatch(among(other), "keep");
     } catch (error) {
-      for (const { reject } of batch) reject(error);
+      // A full store refuses a batch for its requests of the lowest priority, and may have room for the others.
+      const others = error instanceof EpoxyError && error.code === "storageFull" ? aboveLowestPriority(batch) : [];
+      for (const queued of batch) if (!others.includes(queued)) queued.reject(error);
+      if (others.length > 0) await sendBatch(others, contended);
     }
   }
 
@@ -99,6 +104,11 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
     requestStarted: (nowMs) => requestStarted(load, nowMs),
     requestFinished: () => requestFinished(load),
   };
+}
+
+function aboveLowestPriority(batch: readonly Queued[]): readonly Queued[] {
+  const lowest = priorityOfRequests(batch.map(({ request }) => request));
+  return batch.filter(({ request }) => priorityOfRequests([request]) !== lowest);
 }
 
 function isFull(queue: readonly Queued[], limits: Limits): boolean {

@@ -14,6 +14,7 @@ import type { Contention } from "./contention.ts";
 import type { Submitted } from "./lead.ts";
 import { isClosing, nothingProposed } from "./refusals.ts";
 import type { Slots, UsableSlot } from "./slots.ts";
+import { priorityOfRequests } from "./space-priority.ts";
 
 /** The state of one client request, shared between `propose` and the batch that submits it. */
 export type ClientState = {
@@ -126,6 +127,7 @@ async function submitOnce(
       request.client.id = chosen.includes(request) ? id : (previous[i] ?? null);
     });
   };
+  const options = { priority: () => priorityOfRequests(requests) };
   try {
     const reply = await ctx.store.transact((tx) => {
       setInstance([]);
@@ -157,7 +159,7 @@ async function submitOnce(
       });
       setInstance(chosen, id);
       return { kind: "submitted", slot, deps: step.reply.deps as Deps, payload: step.reply.payload, chosen, others } as const;
-    });
+    }, options);
     if (reply.kind !== "submitted") setInstance([]);
     return reply;
   } catch (error) {

@@ -320,10 +320,13 @@ describe("redis store: required settings", () => {
       await store.transact(increment("n"));
       const client = new Redis(bench.redis.url);
       await client.config("SET", "maxmemory", "1");
-      const writing = store.transact((tx) => {
-        tx.put(put("a", "x", 1));
-        tx.put(put("n", null, 2));
-      });
+      const writing = store.transact(
+        (tx) => {
+          tx.put(put("a", "x", 1));
+          tx.put(put("n", null, 2));
+        },
+        { priority: () => "write" },
+      );
       const [write, readOnly, drop] = await Promise.allSettled([
         writing,
         store.transact((tx) => tx.get("value", "n")?.version),

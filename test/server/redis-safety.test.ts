@@ -35,7 +35,7 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
   const used = Number(/^used_memory:(\d+)/m.exec(await operator.info("memory"))?.[1]);
   await operator.config("SET", "maxmemory", `${Math.round(used / 2)}`);
   await until("it is said", () => said().length > 0);
-  assert.match(said().join(), /^Redis is at its maxmemory \(\d+ bytes\) and refuses every write: raise it with 'CONFIG SET maxmemory /);
+  assert.match(said().join(), /^Redis is at its maxmemory \(\d+ bytes\) and refuses new writes: raise it with 'CONFIG SET maxmemory /);
   const looked = bars.length;
   await until("it was looked at again", () => bars.length > looked + 3);
   assert.deepEqual(new Set(bars), new Set([null]), "it votes and reads all the same: nothing acknowledged is in danger");

@@ -1,8 +1,15 @@
+import type { Quota } from "../backend.ts";
+import { FULL_ABOVE_SHARE, FULL_REMEDY } from "../reserve.ts";
 import { type Call, unlessRefused } from "./durability.ts";
 import { parseMemory } from "./info.ts";
 
-/** Hysteresis: Redis counts as full until it is below this fraction of maxmemory. Otherwise the state would flap with each freed buffer. */
-const ENDS_BELOW = 0.98;
+/** Room for the proposals in flight when a small Redis becomes full. */
+const RESERVE_BYTES_MIN = 8 * 1024 * 1024;
+
+export async function readQuota(call: Call): Promise<Quota> {
+  const { used, max } = parseMemory(`${await call("INFO", "memory")}`);
+  return { usedBytes: used, limitBytes: max > 0 ? max : Infinity, reserveBytesMin: RESERVE_BYTES_MIN };
+}
 
 /**
  * Creates a repeatable check of whether Redis refuses writes because it is at its maxmemory. It is still durable and serves reads then, so
@@ -14,8 +21,8 @@ export function createMaxmemoryCheck(): (call: Call) => Promise<string | null> {
   let isFull = false;
   return async (call) => {
     const { used, max } = parseMemory(`${await unlessRefused(call("INFO", "memory"))}`);
-    isFull = max > 0 && used > (isFull ? max * ENDS_BELOW : max);
+    isFull = max > 0 && used > (isFull ? max * FULL_ABOVE_SHARE : max);
     if (!isFull) return null;
-    return `Redis is at its maxmemory (${max} bytes) and refuses every write: raise it with 'CONFIG SET maxmemory SIZE' and in its configuration file.`;
+    return `Redis is at its maxmemory (${max} bytes) and refuses new writes: ${FULL_REMEDY}.`;
   };
 }

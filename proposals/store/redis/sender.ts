@@ -10,6 +10,7 @@ import type { Limits } from "../../../protocol/limits.ts";
 import { StoreInDoubt } from "../../ports.ts";
 import { type Batch, type BatchOutcome, writesAnything } from "../backend.ts";
 import { outcomesName, SETS } from "../keys.ts";
+import { storageFull } from "../reserve.ts";
 import { createBatchHistory } from "./batch-history.ts";
 import { commandOf, startOf, WrittenCommand } from "./command.ts";
 import type { Call } from "./durability.ts";
@@ -79,6 +80,8 @@ export function createSender({
   /** The script's call up to the arguments that each batch has of its own. */
   const callOf = (command: string, script: string) => startOf([command, script, keys.length, ...keys]);
   const call = { byHash: callOf("EVALSHA", createHash("sha1").update(source).digest("hex")), bySource: callOf("EVAL", source) };
+  /** With this flag, Redis lets a script write above maxmemory. That is rare, so the script is not preloaded. */
+  const callInReserve = callOf("EVAL", `#!lua flags=allow-oom\n${source}`);
   const keyOf = (name: string) => Buffer.from(prefix + name, "latin1");
   const [counterKey, outcomesKey] = [keyOf(SETS.counter), keyOf(outcomesName(processId))];
   const history = createBatchHistory();
@@ -102,7 +105,8 @@ export function createSender({
       wasSent: one.transmissions > 1,
       argumentBytesMax: limits.redisArgumentBytesMax,
     });
-    const bytes = commandOf(one.bySource ? call.bySource : call.byHash, args);
+    const usual = one.bySource ? call.bySource : call.byHash;
+    const bytes = commandOf(one.batch.usesReserve === true && one.canWrite ? callInReserve : usual, args);
     one.bytes = bytes.length;
     one.order = order;
     adjustTimeout();
@@ -317,9 +321,7 @@ export function createSender({
 
 /** With its memory full, Redis stops the script at its first write. So the batch was not applied. */
 function refusalOf(error: Error): Error {
-  if (/^OOM\b|\bOOM command not allowed/.test(error.message)) {
-    return new EpoxyError("storageFull", "Redis has reached its maxmemory: raise that limit", {}, { cause: error });
-  }
+  if (/^OOM\b|\bOOM command not allowed/.test(error.message)) return storageFull({ cause: error });
   return REFUSALS.test(error.message) ? notReady(error) : inDoubt(error);
 }
 

@@ -16,7 +16,7 @@ import { createRedis } from "./connection.ts";
 import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
 import { readSpace, readUsage } from "./info.ts";
-import { createMaxmemoryCheck } from "./maxmemory.ts";
+import { createMaxmemoryCheck, readQuota } from "./maxmemory.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser } from "./probe.ts";
@@ -142,6 +142,7 @@ function redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes
       return next !== null;
     },
     space: () => readSpace((...command) => sender.call(command), capacityBytes),
+    quota: () => readQuota((...command) => sender.call(command)),
     async close() {
       sender.close();
       redis.disconnect();
