@@ -9,6 +9,7 @@ import { createIdentity } from "./core/identity-cache.ts";
 import { createInFlight } from "./core/in-flight.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
+import { createReadiness } from "./core/readiness.ts";
 import { shareScans } from "./core/shared-scan.ts";
 import { createUnexecuted } from "./core/unexecuted.ts";
 import { createVotingGuard } from "./core/voting-guard.ts";
@@ -52,6 +53,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     votingGuard,
     health: createHealthTracker({ ...ports, identity }),
     pauses: createPauseDetector(ports.clock),
+    readiness: createReadiness(() => ctx),
     inFlight: createInFlight(ports),
     waiters: createWaiters({ ...ports, stop, fatal, poll: (ids) => pollAwaited(ctx, ids) }),
     executed,

@@ -85,6 +85,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     onExecuted: (change) => leases.watch.onExecuted(change),
     handleLocally: (request) => handleLocally(ctx, syncer, request),
     enterNewestEpoch: () => enterNewestEpoch(),
+    peerLacks: (peer, id) => fetcher.lacks(peer, id),
   });
 
   const medianClock = createMedianClock(ctx);

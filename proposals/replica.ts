@@ -33,7 +33,7 @@ import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
 import { awaitAllWrites, list } from "./read/list.ts";
 import { assignIncarnation, markUnverified } from "./recovery/storage-check.ts";
-import { farBehind, highestKnown, lagBehind, lagOf } from "./sync/catch-up.ts";
+import { catchingUp, farBehind, highestKnown, lagBehind, lagOf } from "./sync/catch-up.ts";
 import { within } from "./timers.ts";
 
 export type ReplicaOptions = ProcessOptions & {
@@ -146,7 +146,7 @@ function report(parts: Parts): ReplicaReport {
   if (status !== "active") problems.push(statusProblem(status), ...(corruption === null ? [] : [corruption]));
   else if (suspension !== null) problems.push(suspension);
   else if (!quorum) problems.push(`only ${voters.filter((id) => !suspected(ctx, id)).length} of ${voters.length} voters can be reached`);
-  const lag = farBehind(ctx);
+  const lag = farBehind(ctx) ?? (problems.length === 0 && !isForming(chain) ? catchingUp(ctx) : null);
   if (lag !== null) problems.push(lag);
   const forming = isForming(chain);
   if (forming && status === "active") problems.push(formingProblem(chain));

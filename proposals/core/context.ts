@@ -14,6 +14,7 @@ import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { PauseDetector } from "./pauses.ts";
 import type { ProgressCache } from "./progress-cache.ts";
+import type { Readiness } from "./readiness.ts";
 import type { Unexecuted } from "./unexecuted.ts";
 import type { VotingGuard } from "./voting-guard.ts";
 import type { Waiters } from "./waiters.ts";
@@ -29,6 +30,8 @@ export type Upcalls = {
   readonly handleLocally: (request: PeerRequest) => Promise<PeerReply>;
   /** Advances this replica to the newest epoch of its chain (membership/epoch-change.ts). Never rejects. */
   readonly enterNewestEpoch: () => Promise<void>;
+  /** Whether the peer has executed the instance, and has replied that it has no record of it (sync/fetch.ts). */
+  readonly peerLacks: (peer: ReplicaId, id: InstanceId) => boolean;
 };
 
 /**
@@ -49,6 +52,7 @@ export type Context = Ports &
     readonly votingGuard: VotingGuard;
     readonly health: HealthTracker;
     readonly pauses: PauseDetector;
+    readonly readiness: Readiness;
 
     readonly inFlight: InFlight;
     readonly waiters: Waiters;

@@ -35,6 +35,7 @@ export async function committedIn(ctx: Context, ranges: readonly SlotRange[]): P
  * may still be in flight.
  */
 export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
+  ctx.readiness.tick();
   // Nothing that is fetched could be written to unverified storage.
   if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica) || ctx.votingGuard.unverifiedStorage !== null) return;
   const walks = [...ctx.health.all].map(([peer, { previousSync }]) =>
@@ -115,7 +116,20 @@ function countAbove(low: Frontier, high: Frontier): number {
 /** Why clients should use another replica: commands here would wait for a large backlog. Null if the lag is small. */
 export function farBehind(ctx: Context): string | null {
   const lag = lagBehind(ctx);
-  return lag > ctx.limits.lagMax ? `this datacenter was away and has yet to execute ${lag} instances: use another one` : null;
+  if (lag > ctx.limits.lagMax) return lagProblem(lag);
+  const backlog = ctx.readiness.knownBacklog();
+  return backlog > ctx.limits.pageEntriesMax ? lagProblem(backlog) : null;
+}
+
+/** Why this process is not ready after an absence (PROPOSAL 71). Null once it has caught up. */
+export function catchingUp(ctx: Context): string | null {
+  const backlog = ctx.readiness.backlog();
+  if (backlog === null) return "this datacenter was away and does not know yet what it missed: use another one";
+  return backlog > 0 ? lagProblem(backlog) : null;
+}
+
+function lagProblem(instances: number): string {
+  return `this datacenter was away and has yet to execute ${instances} instances: use another one`;
 }
 
 /** The highest slot of each column that any peer has executed. It shows which slots are missing here. */

@@ -36,6 +36,7 @@ type Fetching = {
 /** Each method is documented at the function that implements it. */
 export type Fetcher = {
   canBeFetched(id: InstanceId): boolean;
+  lacks(peer: ReplicaId, id: InstanceId): boolean;
   isGone(epoch: Epoch, ids: readonly InstanceId[]): boolean;
   unlessBusy(peer: ReplicaId, walk: () => Promise<unknown>): Promise<void>;
   fetchFrom(peer: ReplicaId, ids: readonly InstanceId[]): Promise<Fetched>;
@@ -47,6 +48,7 @@ export function createFetcher(ctx: Context): Fetcher {
   const fetching: Fetching = { from: new Map(), lacking: new Map(), pageMs: new Map(), counts: new Map() };
   return {
     canBeFetched: (id) => canBeFetched(ctx, fetching, id),
+    lacks: (peer, id) => lacks(fetching, peer, id),
     isGone: (epoch, ids) => isGone(ctx, fetching, epoch, ids),
     unlessBusy: (peer, walk) => unlessBusy(ctx, fetching, peer, walk),
     fetchFrom: (peer, ids) => fetchFrom(ctx, fetching, peer, ids),

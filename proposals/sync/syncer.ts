@@ -77,6 +77,7 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     if (reply.kind !== "syncOk") return;
     const before = ctx.health.getOrAdd(peer).sync?.chainEpoch;
     ctx.health.recordSync(peer, reply);
+    ctx.readiness.recordSync(peer, startMs);
     state.medianClock.record(peer, reply.wallMs, roundTripMs);
     state.clockOffsets.record(peer, reply.wallMs, roundTripMs);
     // The member has been behind for two rounds. If it knew a live address, it would have fetched the links by now.

@@ -148,7 +148,7 @@ test("a replica that waits for many missing instances checks them together", asy
     },
   });
   const { replica } = await cluster.start(3, { store: counting });
-  await until("datacenter 3 serves", () => replica.report().problems.length === 0);
+  await until("datacenter 3 votes", () => /was away/.test(replica.report().problems[0] ?? ""));
   looks = 0;
   const readers = Array.from({ length: 5 }, () => codeOf(replica.read("hot" as Key, "linearizable", 1_000)));
   assert.deepEqual(new Set(await Promise.all(readers)), new Set(["noQuorum"]));

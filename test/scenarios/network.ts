@@ -77,7 +77,7 @@ export function createNetwork(deps: NetworkDeps): Network {
 
   function send(from: Node, url: string, to: ReplicaId | 0, request: PeerRequest, options: Parameters<Peers["request"]>[2]) {
     return new Promise<PeerResponse>((resolve, reject) => {
-      const { timeoutMs, signal } = options;
+      const { idleTimeoutMs: timeoutMs = options.timeoutMs, signal } = options;
       if (!from.alive) return;
       if (signal?.aborted === true) return reject(new PeerUnreachable("aborted before it was sent"));
       const fail = (why: string) => {

@@ -100,6 +100,7 @@ function createClock({ schedule }: World, datacenter: SimDatacenter, node: () =>
   };
   return {
     monotonicMs: () => schedule.nowMs(),
+    uptimeMs: () => schedule.nowMs(),
     busyShare: () => 0,
     wallMs: () => Math.floor(WALL_START_MS + schedule.nowMs() + datacenter.wallSkewMs),
     after,

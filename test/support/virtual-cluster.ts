@@ -30,6 +30,7 @@ export type Process = {
   /** Its log messages at error level. */
   readonly errors: string[];
   readonly warnings: string[];
+  readonly infos: string[];
   /** Requests from peers go to the newest process of the datacenter that has a peer port. */
   readonly hasPeerPort: boolean;
   stop(): Promise<void>;
@@ -64,6 +65,7 @@ type StartOptions = {
   readonly loops?: "all" | "sync";
   readonly hasPeerPort?: boolean;
   readonly store?: (store: Store) => Store;
+  readonly peers?: (peers: Peers) => Peers;
   /** Replaces some of the clocks of this process. */
   readonly clocks?: Partial<Clock>;
   readonly meter?: Parameters<typeof createReplica>[0]["meter"];
@@ -185,6 +187,7 @@ export async function createMemoryCluster({
       loops = "all",
       hasPeerPort = true,
       store: wrap = (store) => store,
+      peers: wrapPeers = (peers) => peers,
       permissions,
       clocks,
       meter,
@@ -204,11 +207,10 @@ export async function createMemoryCluster({
     const broken: unknown[] = [];
     fatal.push(broken);
     const learnings: string[] = [];
-    const errors: string[] = [];
-    const warnings: string[] = [];
+    const logged: Pick<Process, "errors" | "warnings" | "infos"> = { errors: [], warnings: [], infos: [] };
     const logTo = (messages: string[]) => (_fields: object, message: string) => void messages.push(message);
     const quiet = () => {};
-    const log = { debug: quiet, info: quiet, warn: logTo(warnings), error: logTo(errors) };
+    const log = { debug: quiet, info: logTo(logged.infos), warn: logTo(logged.warnings), error: logTo(logged.errors) };
     const verbose = globalThis.process.env as { EPOXY_TEST_LOG?: string };
     if (verbose.EPOXY_TEST_LOG !== undefined) {
       for (const level of ["debug", "info", "warn", "error"] as const)
@@ -230,7 +232,7 @@ export async function createMemoryCluster({
         formats,
         store: wrap(store),
         ...(permissions === undefined ? {} : { permissions }),
-        peers: peersOf(datacenter, () => replica),
+        peers: wrapPeers(peersOf(datacenter, () => replica)),
         clock: { ...clock, wallMs: () => wallMs(number), busyShare, ...clocks },
         random,
         workflows,
@@ -247,8 +249,7 @@ export async function createMemoryCluster({
       store,
       fatal: broken,
       learnings,
-      errors,
-      warnings,
+      ...logged,
       hasPeerPort,
       stop: async () => {
         leave();
@@ -367,13 +368,9 @@ export async function createMemoryCluster({
   };
 }
 
-async function replyOf(process: Process, envelope: RequestEnvelope): Promise<ReplyEnvelope | null> {
-  try {
-    return await process.replica.handle(envelope);
-  } catch {
-    return null; // as a 500 of the peer port
-  }
-}
+/** null stands for a 500 of the peer port. */
+const replyOf = ({ replica }: Process, envelope: RequestEnvelope): Promise<ReplyEnvelope | null> =>
+  replica.handle(envelope).catch(() => null);
 
 async function within<T>(clock: Clock, promise: Promise<T>, ms: number, signal: StopSignal | undefined): Promise<T | null> {
   const over = createStop();

@@ -1,0 +1,154 @@
+/**
+ * Whether this process has caught up since its start, its last loss of a quorum or its last pause (PROPOSAL 71). Only its own absence makes
+ * it unready, never the return of a peer. Safety does not depend on it.
+ */
+import { frontierSlot } from "../../protocol/frontier.ts";
+import { instanceId } from "../../protocol/ids.ts";
+import { thresholds } from "../../protocol/quorum.ts";
+import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
+import { type Context, currentLink, respondedSince } from "./context.ts";
+import { isReceivingSnapshot } from "./identity-cache.ts";
+
+export type Readiness = {
+  /** Must be called about once a second after the identity is loaded, because a longer gap counts as a pause. */
+  tick(): void;
+  /** Records that a peer has replied to the sync that was sent at `sentMs`. */
+  recordSync(peer: ReplicaId, sentMs: number): void;
+  /** How many of the missed instances are not executed yet. 0 once caught up, and null until a quorum has reported its progress. */
+  backlog(): number | null;
+  /** The same for an absence that is already detected, and otherwise 0. It is cheap enough for every request. */
+  knownBacklog(): number;
+};
+
+type CatchUp = {
+  /** Replies to earlier syncs are stale. After a pause they may still be in a socket's buffer. */
+  readonly freshFromMs: number;
+  /** What each peer had executed when it first reported in this round. */
+  readonly targets: Map<ReplicaId, Frontier>;
+  /** The largest backlog of this round. */
+  size: number;
+};
+
+type State = {
+  /** When a quorum was last known to respond. */
+  contactMs: number;
+  /** For each peer, when the last sync that it replied to was sent. */
+  readonly syncSentMs: Map<ReplicaId, number>;
+  catchUp: CatchUp | null;
+  /** When the start of the catch-up was logged. */
+  loggedMs: number | null;
+  wallMs: number;
+  /** The uptime minus the monotonic time. It grows while the machine is suspended. */
+  suspendedMs: number;
+};
+
+export function createReadiness(context: () => Context): Readiness {
+  const state: State = {
+    contactMs: -Infinity,
+    syncSentMs: new Map(),
+    catchUp: null,
+    loggedMs: null,
+    wallMs: -Infinity,
+    suspendedMs: Infinity,
+  };
+  const backlog = (): number | null => {
+    detectAbsence(context(), state);
+    return advance(context(), state);
+  };
+  return {
+    tick() {
+      const { identity, clock } = context();
+      // A datacenter that has not joined yet misses nothing.
+      if (identity.replica === null) [state.contactMs, state.catchUp] = [clock.monotonicMs(), null];
+      else backlog();
+    },
+    recordSync(peer, sentMs) {
+      state.syncSentMs.set(peer, sentMs);
+      backlog();
+    },
+    backlog,
+    knownBacklog: () => (state.catchUp === null ? 0 : (backlog() ?? 0)),
+  };
+}
+
+/** Checks the previous contact before it takes the newest, since the first replies after an absence would hide it. */
+function detectAbsence(ctx: Context, state: State): void {
+  const nowMs = ctx.clock.monotonicMs();
+  const isResumed = wasSuspended(ctx, state);
+  if (isResumed || nowMs - state.contactMs > ctx.limits.quorumLostMs)
+    state.catchUp = { freshFromMs: isResumed ? nowMs : nowMs - ctx.limits.peerTimeoutMs, targets: new Map(), size: 0 };
+  const seenMs = quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs);
+  state.contactMs = Math.max(state.contactMs, seenMs);
+}
+
+/** On Linux the monotonic clock stops during a suspend. Reading the uptime is slow, so it only tells a suspend from a step of the wall clock. */
+function wasSuspended({ clock, limits }: Context, state: State): boolean {
+  const { wallMs, suspendedMs } = state;
+  state.wallMs = clock.wallMs();
+  if (state.wallMs - wallMs <= limits.quorumLostMs) return false;
+  state.suspendedMs = clock.uptimeMs() - clock.monotonicMs();
+  return state.suspendedMs - suspendedMs > limits.quorumLostMs;
+}
+
+/** The latest time that `timeOf` reaches for a slow quorum, this replica included. */
+function quorumTimeMs(ctx: Context, timeOf: (id: ReplicaId) => number | null | undefined): number {
+  const link = currentLink(ctx);
+  if (link === null) return -Infinity;
+  const times = link.voters.flatMap((id) => {
+    if (id === ctx.identity.replica?.self) return ctx.clock.monotonicMs();
+    const peer = ctx.health.get(id);
+    return peer === undefined || isReceivingSnapshot(peer) ? [] : (timeOf(id) ?? []);
+  });
+  return times.sort((a, b) => b - a)[thresholds(link.voters.length).slow - 1] ?? -Infinity;
+}
+
+/** Ends the catch-up once its backlog is executed. @returns the backlog */
+function advance(ctx: Context, state: State): number | null {
+  const { catchUp } = state;
+  if (catchUp === null) return 0;
+  if (quorumTimeMs(ctx, (id) => state.syncSentMs.get(id)) < catchUp.freshFromMs) return null;
+  const backlog = backlogOf(ctx, state, catchUp) || nextRound(ctx, state, catchUp);
+  catchUp.size = Math.max(catchUp.size, backlog);
+  const nowMs = ctx.clock.monotonicMs();
+  if (backlog === 0) {
+    if (state.loggedMs !== null) ctx.log.info({ tookMs: Math.round(nowMs - state.loggedMs) }, "this datacenter has caught up");
+    [state.catchUp, state.loggedMs] = [null, null];
+  } else if (state.loggedMs === null) {
+    ctx.log.info({ instances: backlog }, "this datacenter is catching up on the instances that it missed");
+    state.loggedMs = nowMs;
+  }
+  return backlog;
+}
+
+/** Step 71b: the peers have executed more meanwhile. Each round must halve the backlog, so the rounds end under any load. */
+function nextRound(ctx: Context, state: State, catchUp: CatchUp): number {
+  const { size } = catchUp;
+  catchUp.targets.clear();
+  catchUp.size = backlogOf(ctx, state, catchUp);
+  return catchUp.size > ctx.limits.pageEntriesMax && 2 * catchUp.size <= size ? catchUp.size : 0;
+}
+
+/** Step 71a: only reachable peers count. */
+function backlogOf(ctx: Context, { syncSentMs }: State, { freshFromMs, targets }: CatchUp): number {
+  const sinceMs = ctx.clock.monotonicMs() - ctx.limits.quorumLostMs;
+  let backlog = 0;
+  for (const [peer, { sync }] of ctx.health.all) {
+    if (sync === null || (syncSentMs.get(peer) ?? -Infinity) < freshFromMs || !respondedSince(ctx, peer, sinceMs)) continue;
+    const target = targets.get(peer) ?? sync.executed;
+    targets.set(peer, target);
+    backlog = Math.max(backlog, missedAt(ctx, peer, target));
+  }
+  return backlog;
+}
+
+/** Leaves out the columns that the peer cannot serve, unless this replica must drain its epoch or resync anyway. */
+function missedAt(ctx: Context, peer: ReplicaId, target: Frontier): number {
+  const executed = ctx.executed.frontier();
+  const isInLaterEpoch = (ctx.health.get(peer)?.epoch ?? 0) > (ctx.identity.replica?.epoch ?? 0);
+  let missed = 0;
+  for (const [column, top] of target) {
+    const slot = frontierSlot(executed, column);
+    if (slot < top && (isInLaterEpoch || !ctx.peerLacks(peer, instanceId(column, (slot + 1) as Slot)))) missed += top - slot;
+  }
+  return missed;
+}
