@@ -128,6 +128,7 @@ export type ReplicaReport = {
   readonly unexecuted: UnexecutedInstance | null;
   /** Set from the freeze of this replica's epoch until it has activated the next one. */
   readonly frozenEpoch: FrozenEpoch | null;
+  readonly log: LogReport;
   /** The number of own instances that clients of this process are waiting for. */
   readonly inFlight: number;
 };
@@ -326,3 +327,6 @@ export type Replica = {
   /** Forwards an update to the coordinator's datacenter. @throws EpoxyError */
   coordinatorRequest(name: string, argument: unknown): Promise<{ readonly generation: number; readonly id: number }>;
 };
+
+/** The estimated size of the log that is retained for lagging members, and the size at which it is truncated: null below format 9. */
+export type LogReport = { readonly retainedBytes: number; readonly boundBytes: number | null };

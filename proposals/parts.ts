@@ -23,7 +23,9 @@ import { createDrainStep } from "./membership/drain.ts";
 import { createEpochEntry } from "./membership/epoch-change.ts";
 import { createFrozenEpochMonitor, type FrozenEpochMonitor } from "./membership/frozen.ts";
 import { createLearner, type Learner } from "./membership/learn.ts";
+import { createLogBound, type LogBound } from "./membership/log-bound.ts";
 import { createResync, type Resync } from "./membership/resync.ts";
+import { createResyncStep } from "./membership/resync-driver.ts";
 import { handleLocally } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
 import { createReadIndexBatcher } from "./read/batch.ts";
@@ -63,6 +65,8 @@ export type Parts = {
   readonly recovery: Recovery;
   readonly learner: Learner;
   readonly resync: Resync;
+  readonly driveResync: () => Promise<void>;
+  readonly logBound: LogBound;
   readonly frozenEpoch: FrozenEpochMonitor;
   readonly peerCounters: PeerCounters;
   readonly heartbeats: ProcessHeartbeats;
@@ -83,7 +87,7 @@ type Leases = {
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const ctx: Context = createContext(ports, options, {
     onExecuted: (change) => leases.watch.onExecuted(change),
-    handleLocally: (request) => handleLocally(ctx, syncer, request),
+    handleLocally: (request) => handleLocally(ctx, { syncer, logBound }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
   });
@@ -92,6 +96,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
   const recovery = createRecovery(ctx, fetcher);
+  const logBound = createLogBound(ctx);
   const resync = createResync(ctx);
   const enterNewestEpoch = createEpochEntry(ctx, { drainStep: createDrainStep(ctx, { recovery, fetcher }), fetcher, resync });
 
@@ -119,6 +124,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     recovery,
     learner: createLearner(ctx),
     resync,
+    driveResync: createResyncStep(ctx, resync),
+    logBound,
     frozenEpoch: createFrozenEpochMonitor(ctx),
     peerCounters: createPeerCounters(ctx),
     heartbeats: createProcessHeartbeats(ctx),

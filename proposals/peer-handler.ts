@@ -29,6 +29,7 @@ import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
+import type { LogBound } from "./membership/log-bound.ts";
 import { handleBeginLearning } from "./membership/members.ts";
 import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot.ts";
 import { readLocal } from "./read/local.ts";
@@ -37,7 +38,9 @@ import { committedIn } from "./sync/catch-up.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
 
-export async function handleEnvelope(ctx: Context, syncer: Syncer, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
+type Dependencies = { readonly syncer: Syncer; readonly logBound: Pick<LogBound, "dropsCommit"> };
+
+export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
   const { header } = envelope;
   const refusal = checkSender(ctx, header);
   if (ctx.identity.replica === null) ctx.identity.recordAddressed(header);
@@ -49,7 +52,7 @@ export async function handleEnvelope(ctx: Context, syncer: Syncer, envelope: Req
         request.kind === "healthCheck" ||
         (request.kind === "beginLearning" && ctx.identity.replica === null) ||
         (request.kind === "updateConfig" && refusal?.kind === "refused" && refusal.code === UNKNOWN);
-      return refusal === null || isHandledAnyway ? dispatchSafely(ctx, syncer, request, header) : refusal;
+      return refusal === null || isHandledAnyway ? dispatchSafely(ctx, parts, request, header) : refusal;
     }),
   );
   const { replica } = ctx.identity;
@@ -94,9 +97,9 @@ function checkSender(ctx: Context, header: Sender): PeerReply | null {
   return null;
 }
 
-async function dispatchSafely(ctx: Context, syncer: Syncer, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
+async function dispatchSafely(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
   try {
-    return await dispatch(ctx, syncer, request, header);
+    return await dispatch(ctx, parts, request, header);
   } catch (error) {
     if (error instanceof EpoxyError) return { kind: "refused", code: error.code, message: error.message };
     ctx.fatal(error);
@@ -107,13 +110,13 @@ async function dispatchSafely(ctx: Context, syncer: Syncer, request: PeerRequest
 }
 
 /** Handles a request from this replica to itself. */
-export async function handleLocally(ctx: Context, syncer: Syncer, request: PeerRequest): Promise<PeerReply> {
+export async function handleLocally(ctx: Context, parts: Dependencies, request: PeerRequest): Promise<PeerReply> {
   const { replica } = ctx.identity;
   if (replica === null) return { kind: "notVoting", epoch: 0, status: "joining" };
-  return dispatch(ctx, syncer, request, requestHeader(ctx, replica.self));
+  return dispatch(ctx, parts, request, requestHeader(ctx, replica.self));
 }
 
-async function dispatch(ctx: Context, syncer: Syncer, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
+async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
   switch (request.kind) {
     case "preAccept":
     case "accept":
@@ -121,14 +124,15 @@ async function dispatch(ctx: Context, syncer: Syncer, request: PeerRequest, head
     case "validate":
       return ctx.votingGuard.suspension() === null ? handleAcceptor(ctx, request) : noVote(ctx);
     case "commit":
+      return parts.logBound.dropsCommit(request.epoch) ? { kind: "ok" } : handleAcceptor(ctx, request);
     case "waiting":
       return handleAcceptor(ctx, request);
     case "shortCommit":
-      return handleShortCommit(ctx, request);
+      return parts.logBound.dropsCommit(request.epoch) ? { kind: "ok" } : handleShortCommit(ctx, request);
     case "readIndex":
       return ctx.votingGuard.suspension() === null ? handleReadIndex(ctx, request, header.from) : noVote(ctx);
     case "sync":
-      return syncer.reply(request, header.from);
+      return parts.syncer.reply(request, header.from);
     case "downloadInstances":
       return { kind: "instances", instances: await committedIn(ctx, request.ranges) };
     case "kvGet":

@@ -59,7 +59,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     awaitAllWrites: (timeoutMs) => awaitAllWrites(ctx, timeoutMs),
     onBarrier: parts.barriers.subscribe,
     time: parts.timestamps.forResponses,
-    handle: (envelope) => handleEnvelope(ctx, parts.syncer, envelope),
+    handle: (envelope) => handleEnvelope(ctx, parts, envelope),
     refusal: (sender) => refusalOf(ctx, sender),
     instance: async (id) => (await ctx.store.read("instance", [instanceName(id)]))[0] ?? null,
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
@@ -193,6 +193,7 @@ function report(parts: Parts): ReplicaReport {
     oldestUndecidedMs: open.oldestUndecidedMs,
     unexecuted: ctx.unexecuted.oldest(),
     frozenEpoch: parts.frozenEpoch.report(),
+    log: parts.logBound.report(),
     inFlight: ctx.inFlight.proposals.size,
   };
 }

@@ -17,6 +17,7 @@ import type {
   Phase,
   ReplicaId,
   Settled,
+  SlotRange,
   Value,
   Write,
 } from "./types.ts";
@@ -108,7 +109,7 @@ export type PeerRequest =
    */
   | { readonly kind: "snapshotChanges"; readonly after: string };
 
-export type SlotRange = { readonly replica: ReplicaId; readonly from: number; readonly to: number };
+export type { SlotRange };
 
 export type SyncState = {
   readonly executed: Frontier;

@@ -282,11 +282,11 @@ export type CloseRecord = {
   readonly promised: Ballot;
   readonly accepted: { readonly ballot: Ballot; readonly link: ChainLink } | null;
 };
-/** One background step alone writes this record, so every submit can read it without losing a race for it. */
+/** Only background steps write this record, so every submit can read it without losing a race for it. */
 export type Progress = {
   /** Everything up to here is executed at this replica. */
   readonly executed: Frontier;
-  /** Every instance up to here is executed at every member, and a floor is enough to name it. So its record may be dropped. */
+  /** Every instance up to here is executed at every member that is not left behind (spec/TRUNCATION.md), so its record may be dropped. */
   readonly globalFloor: Frontier;
 };
 /**
@@ -317,6 +317,13 @@ export type EndsRecord = {
 
 /** The progress of the snapshot transfer with id `copy`: all names up to `upTo` have arrived (RECONFIGURE step 3). */
 export type TransferRecord = { readonly copy: number; readonly upTo: string };
+
+/** Both ends are included. */
+export type SlotRange = { readonly replica: ReplicaId; readonly from: number; readonly to: number };
+/** A transfer that the replica's own servers run. `driver` is the name of a process, or "" (TRUNCATION step 6). */
+export type ResyncTransfer = { readonly driver: string; readonly source: ReplicaId | 0; readonly cursor: string };
+/** `discarded`: the progress of the data that a transfer replaces. `gaps`: see TRUNCATION step 9. */
+export type ResyncRecord = { readonly transfer: ResyncTransfer | null; readonly discarded: Progress; readonly gaps: readonly SlotRange[] };
 
 /** The heartbeat of a process that uses this store, with the newest cluster format that it supports (RECONFIGURE step 21). */
 export type ProcessHeartbeat = {
@@ -359,6 +366,7 @@ export type Records = {
   processes: ProcessesRecord;
   previous: PreviousRecord;
   counts: CountsRecord;
+  resync: ResyncRecord;
 };
 export type RecordKind = keyof Records;
 

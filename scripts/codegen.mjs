@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { transform } from "@bare-ts/tools";
 
 const wire = new URL("../protocol/wire/", import.meta.url);
-const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "previous-v1", "counts-v1", "deleted-v1"];
+const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "previous-v1", "counts-v1", "deleted-v1", "resync-v1"];
 /** What later formats of the cluster add to published schemas. */
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
 /** @type {Record<string, string[]>} */

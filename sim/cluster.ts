@@ -6,7 +6,7 @@ import { type Desired, type Driver, startDriver } from "./driver.ts";
 import { CALM, type FaultProfile } from "./fault-profile.ts";
 import { createNetwork, type Network, type NetworkDeps, REGIONS } from "./network.ts";
 import { drawRate } from "./rates.ts";
-import { createTemporal } from "./temporal.ts";
+import { createTemporal, type Temporal } from "./temporal.ts";
 import { pause, type World, within } from "./world.ts";
 
 export type ClusterOptions = {
@@ -30,6 +30,7 @@ export type ClusterOptions = {
 export type Cluster = {
   readonly datacenters: readonly SimDatacenter[];
   readonly network: Network;
+  readonly temporal: Temporal;
   readonly desired: Desired;
   readonly drivers: Driver[];
   faultProfile: FaultProfile;
@@ -75,6 +76,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
   const cluster: Cluster = {
     datacenters,
     network,
+    temporal,
     desired,
     drivers: [],
     faultProfile: CALM,

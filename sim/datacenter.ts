@@ -139,6 +139,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     meter: {
       count: (name, labels) => {
         if (name === "epoxy_commits_total") world.coverage.count("commit", labels?.["path"] ?? "");
+        if (name === "epoxy_log_truncations_total") world.coverage.count("outage", "epoch ended");
       },
       observe: () => {},
     },

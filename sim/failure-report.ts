@@ -3,7 +3,7 @@ import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;
 
-export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting, bounded, load }: RunOptions): string {
+export function replayCommand({ seed, replicas, operations, narrow, leases, forgetting, bounded, load, outage }: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
     operations === undefined ? "" : ` --operations ${operations}`,
@@ -12,6 +12,7 @@ export function replayCommand({ seed, replicas, operations, narrow, leases, forg
     forgetting === true ? " --forgetting" : "",
     bounded === true ? " --bounded" : "",
     load === true ? " --load" : "",
+    outage === true ? " --outage" : "",
   ];
   return `npm run sim -- --seeds 1 --from ${seed}${more.join("")} --trace`;
 }

@@ -6,6 +6,7 @@
  *   --forgetting   purges tombstones in every run, not in a third
  *   --leases       adds lease holders to every run, not to four in five
  *   --bounded      adds reads with a bounded age to every run, not to two in five
+ *   --outage       adds an outage that outlasts the bound of the log to every run, not to a quarter
  *   --load         adds an open-loop load on hot keys to every run, not to a few, and checks that its requests finish in time
  */
 import { readOptions } from "../scripts/options.mjs";
@@ -22,6 +23,7 @@ const values = readOptions(import.meta.url, {
   narrow: { type: "boolean", default: false },
   leases: { type: "boolean", default: false },
   bounded: { type: "boolean", default: false },
+  outage: { type: "boolean", default: false },
   load: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
 });
@@ -32,6 +34,7 @@ const fixed = {
   narrow: values.narrow || undefined,
   leases: values.leases || undefined,
   bounded: values.bounded || undefined,
+  outage: values.outage || undefined,
   load: values.load || undefined,
   forgetting: values.forgetting || undefined,
 };

@@ -22,6 +22,7 @@ import { verifyProgress } from "./invariants/progress-rules.ts";
 import { verifyVersions } from "./invariants/version-rules.ts";
 import { verifyHistory } from "./linearizable.ts";
 import { drawLoad, type Load, startOpenLoop } from "./open-loop.ts";
+import { drawOutage, type Outage, runOutage } from "./outages.ts";
 import type { Rng } from "./random.ts";
 import { SLOWEST_RATE } from "./rates.ts";
 import type { Trace } from "./trace.ts";
@@ -39,6 +40,7 @@ export type RunOptions = {
   readonly forgetting?: boolean | undefined;
   readonly bounded?: boolean | undefined;
   readonly load?: boolean | undefined;
+  readonly outage?: boolean | undefined;
   /** The trace is kept as text. */
   readonly keepsLines?: boolean;
 };
@@ -76,6 +78,7 @@ export type Plan = {
   readonly hasBoundedReads: boolean;
   /** The open-loop workload, if there is one. */
   readonly load: Load | null;
+  readonly outage: Outage | null;
 };
 
 /** Longest time under faults. */
@@ -84,6 +87,8 @@ const FAULTY_MS = 20_000;
 const FAULTY_UNDER_LOAD_MS = 6_000;
 /** The minimum workload duration if tombstones are purged, which is enough for several purge days. */
 const PURGE_WORK_MS = 8_000;
+/** The same in a run with a long outage, so that clients still work during the resync. */
+const OUTAGE_WORK_MS = 12_000;
 /** I19: once faults have stopped, no instance is open for longer. */
 const SETTLE_MS = 30_000;
 /** The timeout for a membership change. A learner makes three attempts of 10 s at each lost source. */
@@ -161,7 +166,10 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const dayRng = all.fork("plan of days");
   const drawnPurges = dayRng.chance(0.3);
   const purges = given.forgetting ?? drawnPurges;
-  const workMs = Math.max(rng.pick([1_000, 3_000, 6_000, 12_000]), purges ? PURGE_WORK_MS : 0);
+  const outageRng = all.fork("plan of outage");
+  const drawnOutage = outageRng.chance(0.25) && !hasLoad;
+  const outage = (given.outage ?? drawnOutage) ? drawOutage(outageRng) : null;
+  const workMs = Math.max(rng.pick([1_000, 3_000, 6_000, 12_000]), purges ? PURGE_WORK_MS : 0, outage === null ? 0 : OUTAGE_WORK_MS);
   const reconfigurations = rng.chance(0.5) ? rng.between(1, 4) : 0;
   const losses = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const holderRng = all.fork("plan of holders");
@@ -169,6 +177,7 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
     hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
     load: hasLoad ? drawLoad(loadRng) : null,
+    outage,
     servers: rng.chance(0.25) ? 2 : 1,
     worker: rng.chance(0.2),
     encodes: rng.chance(0.1),
@@ -228,7 +237,12 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   const load = plan.load === null ? null : startOpenLoop({ world, cluster, load: plan.load, workload: plan.workload, history });
   const lastBackup = startBackups(world, observer.ledger);
   const endMs = world.schedule.nowMs() + (load === null ? FAULTY_MS : FAULTY_UNDER_LOAD_MS);
-  while (!clients.isDone() && world.violation === null && world.schedule.nowMs() < endMs) {
+  let isOutageOver = plan.outage === null;
+  if (plan.outage !== null)
+    void runOutage({ world, cluster, ledger: observer.ledger }, plan.outage).then(() => {
+      isOutageOver = true;
+    });
+  while (world.violation === null && (!isOutageOver || (!clients.isDone() && world.schedule.nowMs() < endMs))) {
     await pause(world, 250);
     // Restart processes that crashed at a write.
     if (faulty) for (const datacenter of cluster.datacenters) if (world.rng.chance(0.2)) cluster.boot(datacenter);

@@ -9,6 +9,8 @@ type Learning = { readonly learnId: string; readonly sources: readonly ReplicaId
 type Memory = { learning: Learning | null; readonly learned: Map<ReplicaId, string> };
 
 export type Temporal = {
+  /** While this is set, no signal reaches a workflow. */
+  isDown: boolean;
   workflows(datacenter: SimDatacenter): Workflows;
   /** Whether the coordinator at this datacenter was notified that the replica finished learning under this id. */
   hasLearned(datacenter: SimDatacenter, id: ReplicaId, learnId: string): boolean;
@@ -26,6 +28,7 @@ const ACTIVITY_TIMEOUT_MS = 600_000;
 export function createTemporal(world: World): Temporal {
   const memories = new Map<number, Memory>();
   const memoryOf = (datacenter: SimDatacenter): Memory => {
+    if (temporal.isDown) throw new EpoxyError("notReady", "Temporal is unreachable");
     let memory = memories.get(datacenter.number);
     if (memory === undefined) {
       memory = { learning: null, learned: new Map() };
@@ -33,7 +36,8 @@ export function createTemporal(world: World): Temporal {
     }
     return memory;
   };
-  return {
+  const temporal: Temporal = {
+    isDown: false,
     hasLearned: (datacenter, id, learnId) => memoryOf(datacenter).learned.get(id) === learnId,
     workflows: (datacenter) => ({
       async beginLearning({ learnId, sources }) {
@@ -59,6 +63,7 @@ export function createTemporal(world: World): Temporal {
       },
     }),
   };
+  return temporal;
 }
 
 /** The process that runs activities: the datacenter's worker if it has one, or else a server. */

@@ -17,6 +17,9 @@ const LIMITS = {
   keepDecidedMs: 3_000,
   /** Short enough to trigger: a simulated datacenter is unreachable for seconds, not hours. */
   leftBehindMs: 200,
+  logLagMs: 1_000,
+  logCheckMs: 500,
+  logTurnMs: 1_000,
   /** A run has only a few hundred operations to lag behind. */
   lagMax: 30,
   /** With the server's limit, hardly any payload would be large enough for a short Commit. */

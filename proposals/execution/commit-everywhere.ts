@@ -1,6 +1,6 @@
 /**
  * Broadcasts a commit to every member, with retries for those that are reachable. An unreachable member gets it by catch-up: the instance
- * stays in the log until the advertised floor of every member has passed it.
+ * stays in the log until the advertised floor of every member has passed it, or the log is truncated.
  */
 import type { CommittedInstance } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";

@@ -3,16 +3,16 @@
  * idempotent.
  */
 
-import { stepAcceptor } from "../../protocol/acceptor.ts";
-import { linkOf } from "../../protocol/chain.ts";
+import { linkOf, NO_PROGRESS } from "../../protocol/chain.ts";
 import { digestText, parseSummary, snapshotDiffers } from "../../protocol/epoch-end.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { covers } from "../../protocol/frontier.ts";
+import { covers, frontierWithin, minFrontier } from "../../protocol/frontier.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
 import { ENDED_LEASE, isEnded, isLaterLease } from "../../protocol/leases.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
-import { idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
+import { boundary, idsOf, inSettled, makeSettled } from "../../protocol/settled.ts";
+import { boundsLog } from "../../protocol/truncation.ts";
 import type { Epoch, Frontier, InstanceId, ReplicaId, TransferRecord, Write } from "../../protocol/types.ts";
 import type { LearnPage, Replica } from "../api.ts";
 import { allOpen, applyWrites, type Context, requireIdentity } from "../core/context.ts";
@@ -21,9 +21,11 @@ import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
+import { gapsAfter } from "../sync/log-gaps.ts";
+import { backfillLog, storeCommits } from "./backfill.ts";
 import { loadMembers } from "./members.ts";
 import { fetchInstances, type Prefetch, pageAfter, prefetchPage, requestFrom, requestReply } from "./snapshot-requests.ts";
-import { allocateTransferId, countPage, getTransfer } from "./transfer-state.ts";
+import { allocateTransferId, assertCurrentTransfer, countPage, getTransfer } from "./transfer-state.ts";
 
 /**
  * The progress of a transfer. `copy` is its id. Changes up to `position` are applied. `pages` counts the record pages since changes were
@@ -40,20 +42,23 @@ const VERIFY_POLLS_MAX = 100;
 
 export type Learner = Pick<Replica, "learnPage">;
 
-export function createLearner(ctx: Context): Learner {
+/** @param driver the process that drives a resync, or null for the replica workflow */
+export function createLearner(ctx: Context, driver: string | null = null): Learner {
   const prefetch: Prefetch = { next: null };
-  return { learnPage: (input) => learnPage(ctx, prefetch, input) };
+  return { learnPage: (input) => learnPage(ctx, prefetch, { ...input, driver }) };
 }
 
+type PageRequest = Parameters<Learner["learnPage"]>[0] & { readonly driver: string | null };
+
 /** Transfers one page from `source`. A transfer must continue at the source where it started. */
-async function learnPage(ctx: Context, prefetch: Prefetch, input: Parameters<Learner["learnPage"]>[0]): Promise<LearnPage> {
+async function learnPage(ctx: Context, prefetch: Prefetch, input: PageRequest): Promise<LearnPage> {
   // A process that has just started writes nothing until the voters have verified its storage.
   for (let waits = 0; ctx.votingGuard.unverifiedStorage !== null && waits < VERIFY_POLLS_MAX; waits++)
     await ctx.clock.sleep(VERIFY_POLL_MS, ctx.stop.signal);
   // Another process may have discarded a complete snapshot.
   await loadIdentity(ctx);
   if (!isReceivingSnapshot(requireIdentity(ctx))) return { cursor: "", copied: 0, done: true };
-  if (input.cursor === "") return beginTransfer(ctx, input.source);
+  if (input.cursor === "") return beginTransfer(ctx, input);
   const cursor = JSON.parse(Buffer.from(input.cursor, "base64").toString("latin1")) as Cursor;
   return cursor.stage === "records" && cursor.pages < ctx.limits.snapshotPagesTogether
     ? transferRecords(ctx, prefetch, input.source, cursor)
@@ -64,11 +69,14 @@ async function learnPage(ctx: Context, prefetch: Prefetch, input: Parameters<Lea
  * Starts a transfer from empty state, since another source may have executed commuting commands in another order. The transfer id is a slot
  * of this replica that no instance ever uses. It fences off late pages of an older transfer.
  */
-async function beginTransfer(ctx: Context, source: ReplicaId): Promise<LearnPage> {
+async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Promise<LearnPage> {
   const transferId = await ctx.store.transact((tx) => {
     const replica = tx.get("replica", "");
     const isComplete = tx.get("progress", "") !== null || (replica !== null && !isReceivingSnapshot(replica));
     if (isComplete) return null;
+    // TRUNCATION step 6: two drivers would cancel each other's transfers for ever.
+    if ((tx.get("resync", "")?.transfer?.driver ?? null) !== driver)
+      throw new EpoxyError("notReady", "a server of this datacenter is already transferring a snapshot");
     return allocateTransferId(tx);
   });
   if (transferId === null) {
@@ -102,12 +110,6 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
       for (const id of open.slice(at, at + ctx.limits.pageEntriesMax)) markExecuted(tx, id, false);
     });
   }
-}
-
-/** Fencing: only the newest transfer may write, and none once this replica executes on its own. */
-function assertCurrentTransfer(tx: Transaction, transferId: number): void {
-  if (tx.get("progress", "") === null && getTransfer(tx)?.id === transferId) return;
-  throw new EpoxyError("notReady", "another snapshot transfer has started or completed, so this one ends");
 }
 
 function markExecuted(tx: Transaction, id: InstanceId, executed: boolean): void {
@@ -173,6 +175,7 @@ async function transferChanges(ctx: Context, source: ReplicaId, cursor: Cursor):
   await refuseOlder(ctx, source, page.executed);
   const above = listed.filter((id) => !covers(prefix, id));
   await fetchAbove(ctx, { source, transferId, above });
+  await backfillLog(ctx, { source, transferId }, prefix);
   const stored = await storePage(ctx, cursor, writes);
   await dropEndedLeases(ctx, transferId);
   const problem = await problemOf(ctx, source, page.position);
@@ -259,17 +262,11 @@ async function dropEndedLeases(ctx: Context, transferId: number): Promise<void> 
 
 type Above = { readonly source: ReplicaId; readonly transferId: number; readonly above: readonly InstanceId[] };
 
-/**
- * Stores the instances that the source has executed above its prefix, but only as committed. No process may treat them as executed before
- * the transfer completes.
- */
+/** Stores the instances that the source has executed above its prefix. */
 async function fetchAbove(ctx: Context, { source, transferId, above }: Above): Promise<void> {
   for (let at = 0; at < above.length; at += ctx.limits.catchUpBatch) {
     const instances = await fetchInstances(ctx, source, above.slice(at, at + ctx.limits.catchUpBatch));
-    await ctx.store.transact((tx) => {
-      assertCurrentTransfer(tx, transferId);
-      for (const instance of instances) applyWrites(tx, stepAcceptor(tx, { kind: "commit", ...instance }, ctx.limits).writes);
-    });
+    await storeCommits(ctx, transferId, instances);
   }
 }
 
@@ -283,6 +280,7 @@ type SnapshotEnd = {
 
 /** Completes the transfer at the source's position. From now on this replica executes on its own. */
 async function completeTransfer(ctx: Context, { transferId, stored, prefix, above, copiedIn }: SnapshotEnd): Promise<void> {
+  const open = boundsLog(ctx.identity.chain.at(-1)) ? await allOpen(ctx) : null;
   await ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);
     // If two calls completed the transfer at two positions, the instances between them would be executed twice.
@@ -290,12 +288,27 @@ async function completeTransfer(ctx: Context, { transferId, stored, prefix, abov
       throw new EpoxyError("notReady", "another call has continued this snapshot transfer meanwhile, so this one ends");
     tx.need(() => above.map((id) => ({ kind: "instance", id: instanceName(id) })));
     for (const id of above) markExecuted(tx, id, true);
-    tx.put({ kind: "progress", id: "", record: { executed: prefix, globalFloor: [] } });
+    const resync = tx.get("resync", "");
+    const globalFloor = minFrontier([resync?.discarded.globalFloor ?? [], prefix]);
+    tx.put({ kind: "progress", id: "", record: { executed: prefix, globalFloor } });
     tx.put({ kind: "ends", id: "", record: { copiedIn, differed: null, ends: [] } });
     tx.put({ kind: "copied", id: "", record: null });
+    if (open !== null) {
+      const gaps = gapsAfter(resync, prefix, open, ctx.limits);
+      tx.put({ kind: "resync", id: "", record: { transfer: null, discarded: NO_PROGRESS, gaps } });
+    }
+    skipEpochs(tx, prefix, copiedIn);
     tx.append(null);
   });
   await refreshProgress(ctx);
   await loadMembers(ctx);
   await ctx.enterNewestEpoch();
+}
+
+/** Step 3c: enters the newest closed epoch that began within the snapshot, instead of activating each one before it. */
+function skipEpochs(tx: Transaction, prefix: Frontier, copiedIn: number): void {
+  const replica = tx.get("replica", "");
+  const closed = (tx.get("chain", "")?.links ?? []).slice(0, -1);
+  const link = closed.findLast(({ epoch, settled }) => epoch < copiedIn && frontierWithin(boundary(settled), prefix));
+  if (replica !== null && link !== undefined) tx.put({ kind: "replica", id: "", record: { ...replica, epoch: link.epoch, frozen: true } });
 }

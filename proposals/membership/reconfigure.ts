@@ -162,6 +162,16 @@ export async function renewAddresses(ctx: Context): Promise<void> {
   await renewEpoch(ctx, link);
 }
 
+/** Starts an epoch with the same voters, if that is still needed once a quorum has responded (TRUNCATION step 4). */
+export async function endEpoch(ctx: Context, link: ChainLink, isNeeded: () => boolean): Promise<boolean> {
+  const isOpen = () => ctx.identity.chain.length === link.epoch && ctx.identity.replica?.frozen === false;
+  if (!isOpen()) return false;
+  await awaitQuorums(ctx, [link.voters], link.epoch);
+  if (!isOpen() || !isNeeded()) return false;
+  await renewEpoch(ctx, link);
+  return true;
+}
+
 async function renewEpoch(ctx: Context, link: ChainLink): Promise<void> {
   const deadlineMs = ctx.clock.monotonicMs() + ctx.limits.frozenTakeoverMs * 2;
   await closeEpoch(ctx, link, deadlineMs, () => {});

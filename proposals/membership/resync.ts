@@ -4,10 +4,11 @@
  * 10c).
  */
 
-import { isVoter, linkOf } from "../../protocol/chain.ts";
+import { isVoter, linkOf, progressOf } from "../../protocol/chain.ts";
 import { canActivate } from "../../protocol/cluster.ts";
 import { RESYNC_PREFIX } from "../../protocol/epoch-end.ts";
-import type { Epoch, ReplicaId } from "../../protocol/types.ts";
+import { boundsLog } from "../../protocol/truncation.ts";
+import type { EndsRecord, Epoch, ReplicaId } from "../../protocol/types.ts";
 import { type Context, membersOf, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
@@ -21,7 +22,10 @@ export type Resync = {
   discardDiverged(differing: Differing): Promise<void>;
   discardLeftBehind(epoch: Epoch, from: readonly ReplicaId[]): Promise<void>;
   requestSnapshot(): Promise<void>;
+  report(discarded: Discarded): void;
 };
+
+type Discarded = NonNullable<EndsRecord["differed"]>;
 
 /** When this process last requested a resync. */
 type Requested = { atMs: number | null };
@@ -32,6 +36,7 @@ export function createResync(ctx: Context): Resync {
     discardDiverged: (differing) => discardDiverged(ctx, requested, differing),
     discardLeftBehind: (epoch, from) => discardLeftBehind(ctx, requested, epoch, from),
     requestSnapshot: () => requestSnapshot(ctx, requested),
+    report: (discarded) => report(ctx, discarded),
   };
 }
 
@@ -57,10 +62,11 @@ async function discardDiverged(ctx: Context, requested: Requested, differing: Di
  */
 async function discardLeftBehind(ctx: Context, requested: Requested, epoch: Epoch, from: readonly ReplicaId[]): Promise<void> {
   const [ends] = await ctx.store.read("ends", [""]);
-  // Throws if Temporal is unreachable. A resync needs Temporal, and this replica would serve nothing once its data is discarded.
-  await ctx.workflows.abortLearning({ learnId: "" });
+  const runsInServer = boundsLog(ctx.identity.chain.at(-1));
+  // Throws if Temporal is unreachable. In older formats a resync needs it, and this replica would serve nothing without its data.
+  if (!runsInServer) await ctx.workflows.abortLearning({ learnId: "" });
   const isNeeded = (tx: Transaction) => canActivate(tx, tx.get("chain", "")?.links ?? []).kind === "missing";
-  if (!(await discardData(ctx, requested, { epoch, copiedIn: ends?.copiedIn ?? 0, from }, isNeeded))) return;
+  if (!(await discardData(ctx, requested, { epoch, copiedIn: ends?.copiedIn ?? 0, from, runsInServer }, isNeeded))) return;
   about(ctx.log, { epoch }).warn(
     { from },
     `this datacenter (${requireIdentity(ctx).self}) was offline when epoch ${epoch} ended, and no reachable datacenter still has the instances that it lacks: it resyncs from a snapshot`,
@@ -72,7 +78,7 @@ async function discardLeftBehind(ctx: Context, requested: Requested, epoch: Epoc
 async function discardData(
   ctx: Context,
   requested: Requested,
-  { epoch, copiedIn, from }: Differing,
+  { epoch, copiedIn, from, runsInServer = false }: Differing & { readonly runsInServer?: boolean },
   isNeeded: (tx: Transaction) => boolean = () => true,
 ): Promise<boolean> {
   const isDiscarded = await ctx.store.transact((tx) => {
@@ -82,6 +88,11 @@ async function discardData(
     // Another process has already done this, and the new snapshot is complete.
     if ((tx.get("ends", "")?.copiedIn ?? 0) !== copiedIn || !isNeeded(tx)) return false;
     allocateTransferId(tx);
+    if (boundsLog(links.at(-1))) {
+      const discarded = progressOf(tx);
+      const transfer = runsInServer ? ({ driver: "", source: 0, cursor: "" } as const) : null;
+      tx.put({ kind: "resync", id: "", record: { transfer, discarded, gaps: tx.get("resync", "")?.gaps ?? [] } });
+    }
     tx.put({ kind: "replica", id: "", record: { ...replica, epoch: 0 as Epoch, reported: null } });
     tx.put({ kind: "progress", id: "", record: null });
     tx.put({ kind: "ends", id: "", record: { copiedIn: 0, differed: { epoch, from: [...from].sort((a, b) => a - b) }, ends: [] } });
@@ -92,7 +103,7 @@ async function discardData(
   return isDiscarded;
 }
 
-/** Starts the resync in this replica's workflow and notifies the coordinator. Repeated periodically until the transfer completes. */
+/** Starts the resync in this replica's workflow, unless a server runs it. Repeated periodically until the transfer completes. */
 async function requestSnapshot(ctx: Context, requested: Requested): Promise<void> {
   if (!isReceivingSnapshot(ctx.identity.replica)) return;
   const [ends] = await ctx.store.read("ends", [""]);
@@ -100,13 +111,20 @@ async function requestSnapshot(ctx: Context, requested: Requested): Promise<void
   const now = ctx.clock.monotonicMs();
   if (differed === null || (requested.atMs !== null && now - requested.atMs < ctx.limits.resyncEveryMs)) return;
   requested.atMs = now;
-  const sources = sourcesOf(ctx, differed.from);
-  // The id is stable when more voters become sources, since it is the same transfer. The coordinator recognises a resync by the prefix.
-  const learnId = `${RESYNC_PREFIX}: since the end of epoch ${differed.epoch}, from ${differed.from.join(" or ")}`;
-  await ctx.workflows.beginLearning({ learnId, sources });
-  // The coordinator only displays this, so a failure is harmless.
-  reportStatus(ctx, learnId).catch((error) =>
-    ctx.log.debug({ error: String(error) }, "the coordinator could not be notified of the resync; this will be retried"),
+  const [resync] = await ctx.store.read("resync", [""]);
+  if (resync?.transfer == null) await ctx.workflows.beginLearning({ learnId: learnIdOf(differed), sources: sourcesOf(ctx, differed.from) });
+  report(ctx, differed);
+}
+
+/** The id is stable when more voters become sources, since it is the same transfer. The coordinator recognises a resync by the prefix. */
+function learnIdOf({ epoch, from }: Discarded): string {
+  return `${RESYNC_PREFIX}: since the end of epoch ${epoch}, from ${from.join(" or ")}`;
+}
+
+/** Reports this replica's status to the coordinator, which only displays it. So a failure is harmless. */
+function report(ctx: Context, discarded: Discarded): void {
+  reportStatus(ctx, learnIdOf(discarded)).catch((error) =>
+    ctx.log.debug({ error: String(error) }, "the coordinator could not be notified of the resync"),
   );
 }
 

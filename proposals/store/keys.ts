@@ -23,6 +23,7 @@ const PREFIXES = {
   processes: "m:processes",
   previous: "m:previous",
   counts: "m:counts:",
+  resync: "m:resync",
 } as const satisfies Record<RecordKind, string>;
 
 /** Names of everything besides the records. */

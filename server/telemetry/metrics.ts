@@ -62,6 +62,11 @@ export const METRICS = {
   },
   epoxy_recoveries_total: { type: "counter", help: "Recoveries of instances that this process began.", labels: [] },
   epoxy_instances_dropped_total: { type: "counter", help: "Instances dropped because every member has executed them.", labels: [] },
+  epoxy_log_truncations_total: {
+    type: "counter",
+    help: "Epochs that this process ended because the log for lagging members reached its bound.",
+    labels: [],
+  },
   epoxy_instances_caught_up_total: {
     type: "counter",
     help: "Committed instances that this replica lacked and fetched from peers.",

@@ -39,6 +39,8 @@ export type Mirror = {
   replica: ReplicaState | null;
   chain: readonly ChainLink[];
   progress: Progress | null;
+  /** The highest epoch that it ever activated. */
+  activated: number;
   /** The highest global floor that it ever had. Records below it may be pruned, even after a resync. */
   floor: Frontier;
   /** The highest executed frontier that it ever had, including before a resync. */
@@ -126,6 +128,7 @@ export function createMirror(datacenter: SimDatacenter): Mirror {
     replica: null,
     chain: [],
     progress: null,
+    activated: 0,
     floor: [],
     executed: [],
     versions: new Map(),

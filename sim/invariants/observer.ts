@@ -9,12 +9,16 @@ import { covers, frontierSlot, frontierWithin, maxFrontier } from "../../protoco
 import { instanceName, parseInstanceName } from "../../protocol/ids.ts";
 import { decodeMembers } from "../../protocol/members.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
+import { thresholds } from "../../protocol/quorum.ts";
 import { idsOf, inSettled } from "../../protocol/settled.ts";
+import { boundsLog } from "../../protocol/truncation.ts";
 import type {
+  ChainLink,
   ChainRecord,
   Change,
   EndsRecord,
   Footprint,
+  Frontier,
   IdempotencyRecord,
   IndexRecord,
   InstanceId,
@@ -193,6 +197,7 @@ function takeIndex(ledger: Ledger, mirror: Mirror, footprint: Footprint, after: 
 function takeReplica(ledger: Ledger, mirror: Mirror, after: ReplicaState): void {
   const before = mirror.replica;
   mirror.replica = after;
+  mirror.activated = Math.max(mirror.activated, after.epoch);
   if (before === null || after.epoch >= before.epoch || !isVoter(mirror.chain, before.epoch, before.self)) return;
   if ([...ledger.mirrors.values()].some(({ replica }) => (replica?.epoch ?? 0) > before.epoch)) {
     ledger.world.coverage.count("snapshot", "left behind");
@@ -239,6 +244,7 @@ function takeChain(ledger: Ledger, mirror: Mirror, { links }: ChainRecord): void
 function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): boolean {
   const before = mirror.progress;
   mirror.progress = after;
+  const allowed = maxFrontier([mirror.floor, truncatable(ledger, mirror)]);
   mirror.floor = maxFrontier([mirror.floor, after?.globalFloor ?? []]);
   mirror.executed = maxFrontier([mirror.executed, after?.executed ?? []]);
   if (after === null) {
@@ -248,7 +254,7 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
   if (before !== null && !(frontierWithin(before.executed, after.executed) && frontierWithin(before.globalFloor, after.globalFloor)))
     broken(ledger, mirror, "progress", `went back from ${short(before)} to ${short(after)}`, []);
   // Check only the columns that this write raised. A floor may have passed a learner before this replica knew of it, and never goes back.
-  const raised = after.globalFloor.filter(([replica, slot]) => slot > frontierSlot(before?.globalFloor ?? [], replica));
+  const raised = after.globalFloor.filter(([replica, slot]) => slot > frontierSlot(allowed, replica));
   for (const other of ledger.mirrors.values()) {
     if (other.progress === null || other.datacenter.lost || ledger.removed.has(nameOf(other))) continue;
     // A learner that is unknown here, or became known only during this write, does not vote yet. It fetches what it lacks from the replicas
@@ -265,6 +271,17 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
       );
   }
   return before === null;
+}
+
+/** How far a global floor may pass the other members (TRUNCATION step 3). */
+function truncatable(ledger: Ledger, { chain, replica, progress }: Mirror): Frontier {
+  const links = chain.slice(0, replica?.epoch ?? 0).filter(boundsLog);
+  if (replica === null || links.length === 0) return [];
+  if (!isVoter(chain, replica.epoch, replica.self)) return progress?.executed ?? [];
+  const mirrors = [...ledger.mirrors.values()];
+  const isLive = ({ epoch, voters }: ChainLink) =>
+    mirrors.filter((other) => voters.includes(nameOf(other)) && other.activated >= epoch).length >= thresholds(voters.length).slow;
+  return links.findLast(isLive)?.settled.frontier ?? [];
 }
 
 /** I21: all replicas have the same state at the end of an epoch. */

@@ -9,6 +9,7 @@ import { progress } from "./progress.ts";
 import { protocolRules } from "./protocol-rules.ts";
 import { shortCommits } from "./short-commits.ts";
 import { tombstones } from "./tombstones.ts";
+import { truncation } from "./truncation.ts";
 import { undelete } from "./undelete.ts";
 import { voterCommits } from "./voter-commits.ts";
 
@@ -18,6 +19,7 @@ export const mutants: readonly Mutant[] = [
   ...progress,
   ...knownPitfalls,
   ...lists,
+  ...truncation,
   ...boundedReads,
   ...shortCommits,
   ...leases,

@@ -34,7 +34,7 @@ function testNames(file: string): readonly string[] {
   if (file.startsWith("test/scenarios/")) return readdirSync(join(root, dirname(file))).filter((name) => name.endsWith(".txt"));
   const source = readFileSync(join(root, file), "utf8");
   const literals = ["", ...[...source.matchAll(/"((?:[^"\\\n]|\\.)*)"/g)].map(([, text = ""]) => text)];
-  return [...source.matchAll(/(?<![.\w])(?:test|testWindows|describe)\(\s*(["'`])((?:\\.|(?!\1).)*)\1/g)].flatMap(([, quote, name = ""]) =>
-    quote === "`" ? literals.map((literal) => name.replace(/\$\{[^}]*\}/g, () => literal)) : [name],
+  return [...source.matchAll(/(?<![.\w])(?:test|testWindows|story|describe)\(\s*(["'`])((?:\\.|(?!\1).)*)\1/g)].flatMap(
+    ([, quote, name = ""]) => (quote === "`" ? literals.map((literal) => name.replace(/\$\{[^}]*\}/g, () => literal)) : [name]),
   );
 }

@@ -124,7 +124,7 @@ export function createNetwork(deps: NetworkDeps): Network {
     const node = deps.node(message.to);
     if (node === null) return null;
     try {
-      const { header, replies } = await handleEnvelope(node.ctx, node.parts.syncer, message.envelope);
+      const { header, replies } = await handleEnvelope(node.ctx, node.parts, message.envelope);
       const [reply] = replies;
       if (!node.alive || reply === undefined) return null;
       watch({ what: "arrived", message, reply });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Replica } from "../../proposals/api.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { Command, Key, KeyState } from "../../protocol/types.ts";
-import { type Cluster, createCluster } from "../../sim/cluster.ts";
+import { type Cluster, type ClusterOptions, createCluster } from "../../sim/cluster.ts";
 import { running, type SimDatacenter } from "../../sim/datacenter.ts";
 import type { Ledger, Mirror } from "../../sim/invariants/ledger.ts";
 import { createObserver } from "../../sim/invariants/observer.ts";
@@ -23,8 +23,14 @@ export type Stage = {
   readonly isolate: (datacenter: number) => void;
 };
 
-export async function play(name: string, story: (stage: Stage) => Promise<void>, limits: Partial<Limits> = {}): Promise<void> {
+export async function play(
+  name: string,
+  story: (stage: Stage) => Promise<void>,
+  limits: Partial<Limits> = {},
+  { newestFormat, ...options }: Partial<ClusterOptions> & { newestFormat?: number } = {},
+): Promise<void> {
   const world = createWorld(name, { limits });
+  world.formats.newest = newestFormat ?? world.formats.newest;
   const observer = createObserver(world);
   const cluster = createCluster(world, {
     replicas: 3,
@@ -34,6 +40,7 @@ export async function play(name: string, story: (stage: Stage) => Promise<void>,
     speedup: 1,
     bandwidths: [null],
     watch: observer,
+    ...options,
   });
   const datacenter = (number: number) => cluster.datacenters[number - 1] as SimDatacenter;
   const replica = (number: number) => (running(datacenter(number))[0] ?? assert.fail(`datacenter ${number} is down`)).replica;

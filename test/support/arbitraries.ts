@@ -349,6 +349,11 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     ends: few(struct({ epoch: anyEpoch, digest: hex32 })),
   }),
   copied: struct({ copy: anyUint, upTo: anyText }),
+  resync: struct({
+    transfer: orNull(struct({ driver: anyText, source: anyReplicaId, cursor: anyText })),
+    discarded: struct({ executed: anyFrontier, globalFloor: anyFrontier }),
+    gaps: few(struct({ replica: anyReplicaId, from: anyUint, to: anyUint })),
+  }),
   previous: struct({ untilMs: anyUint }),
   counts: struct({ copiedIn: maybeEpoch, counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })) }),
   processes: struct({ processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })) }),

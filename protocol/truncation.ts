@@ -1,0 +1,46 @@
+/** The rules by which the log is truncated past a lagging member: spec/TRUNCATION.md. */
+import { type Chain, chainOf, isVoter, linkOf } from "./chain.ts";
+import { FIRST_BOUNDED_LOG_FORMAT, formatOf } from "./format.ts";
+import { frontierOf, frontierSlot, frontierWithin, maxFrontier } from "./frontier.ts";
+import { thresholds } from "./quorum.ts";
+import type { ChainLink, Frontier, ReplicaId, Step, View } from "./types.ts";
+
+export function boundsLog(link: ChainLink | null | undefined): boolean {
+  return formatOf(link ?? null) >= FIRST_BOUNDED_LOG_FORMAT;
+}
+
+/**
+ * Step 3: raises the global floor without waiting for the other members. The reply says whether it rose.
+ *
+ * @param epochOf an epoch that the peer has activated
+ */
+export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step<boolean> {
+  const [replica, progress, chain] = [view.get("replica", ""), view.get("progress", ""), chainOf(view)];
+  if (replica === null || progress === null) return { reply: false, writes: [] };
+  const { epoch, self } = replica;
+  const votes = isVoter(chain, epoch, self);
+  const link = votes ? liveLink(chain, epoch, (id) => (id === self ? epoch : epochOf(id))) : linkOf(chain, epoch);
+  if (link === null || !boundsLog(link)) return { reply: false, writes: [] };
+  const floor = votes ? link.settled.frontier : progress.executed;
+  if (frontierWithin(floor, progress.globalFloor)) return { reply: false, writes: [] };
+  const record = { ...progress, globalFloor: maxFrontier([progress.globalFloor, floor]) };
+  return { reply: true, writes: [{ kind: "progress", id: "", record }] };
+}
+
+/** The newest link up to `epoch` that a slow quorum of its voters has activated. That is true of every closed epoch, since one froze it. */
+function liveLink(chain: Chain, epoch: number, epochOf: (voter: ReplicaId) => number): ChainLink | null {
+  const { voters } = linkOf(chain, epoch) as ChainLink;
+  const isLive = voters.filter((id) => epochOf(id) >= epoch).length >= thresholds(voters.length).slow;
+  return linkOf(chain, isLive || chain.length > epoch ? epoch : epoch - 1);
+}
+
+/**
+ * Step 7: the part of `prefix` that every majority can fetch from another voter.
+ *
+ * @param others what each of the other voters has executed
+ */
+export function heldByOthers(prefix: Frontier, others: readonly Frontier[]): Frontier {
+  const holders = Math.min(others.length, thresholds(others.length + 1).slow);
+  const heldIn = (column: ReplicaId) => others.map((executed) => frontierSlot(executed, column)).sort((a, b) => b - a)[holders - 1];
+  return frontierOf(new Map(prefix.map(([column, top]) => [column, Math.min(top, heldIn(column) ?? top)])));
+}
