@@ -33,14 +33,19 @@ export const SETS = {
   state: "s:state",
   leaves: "s:leaves",
   namesInLeaves: "s:namesInLeaves",
+  /** From format 9: the bounds of the leaves, the totals of the tombstones, and the cursor of index-tombstones.lua. */
+  lateBounds: "s:bounds",
+  tombstones: "s:tombstones",
+  indexedUpTo: "s:indexedUpTo",
   changes: "s:changes",
   changesKept: "s:changesKept",
   lastChange: "s:lastChange",
   digest: "s:digest",
   counter: "s:counter",
-  /** The record that a process has claimed: see `claims` in backend.ts. `earlyClaim` is used until there are leaves. */
+  /** The record that a process has claimed: see `claims` in backend.ts. `earlyClaim` is used until there are leaves, and `lateClaim` from format 9. */
   earlyClaim: "s:turn",
   claim: "s:claim",
+  lateClaim: "s:lateClaim",
 } as const;
 
 export const LEASE_PREFIX: string = PREFIXES.lease;
@@ -70,6 +75,8 @@ const STATE_PREFIXES = { value: "k", row: "i", bucket: "b", lease: "l" } as cons
 const STATE_KINDS = new Map(Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [prefix as string, kind as ReplicatedKind]));
 export const VALUE_PREFIX: string = STATE_PREFIXES.value;
 export const ATTACHMENT_PREFIX = "x";
+/** In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes. */
+export const TOMBSTONE_PREFIX = "z";
 const LEASE_DIGITS = 32;
 
 export function isReplicated(kind: RecordKind): kind is ReplicatedKind {

@@ -1,11 +1,9 @@
-/** Counts tombstones, so that an operator can see what they cost. A scan for them also counts the keys. */
+/** Counts tombstones, so that an operator can see what they cost. On Redis, it also counts the keys. */
 import type { TombstoneCount } from "../api.ts";
 import type { Context } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { scanTombstones } from "./scan.ts";
-
-/** The Redis memory of one tombstone, excluding its name, which is stored twice. */
-const RECORD_BYTES = 95;
+import { redisTombstoneBytes } from "./size.ts";
 
 /** The next scan starts after this multiple of the last one's duration, or after `countEveryMs` at the latest. */
 const IDLE_FACTOR = 20;
@@ -32,24 +30,42 @@ export function createTombstoneCounter(ctx: Context): TombstoneCounter {
         dueMs = startMs;
         return;
       }
-      if (startMs < dueMs || ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica)) return;
-      if (ctx.store.tombstones !== undefined) {
-        latest = await ctx.store.tombstones.count();
-        return;
-      }
-      let [count, bytes, scanned] = [0, 0, 0];
-      const onPage = (page: readonly string[]) => {
-        // The empty key is reserved for the members.
-        scanned += page.filter((key) => key !== "").length;
-      };
-      for await (const tombstones of scanTombstones(ctx, ctx.limits.countSleepFactor, onPage)) {
-        count += tombstones.length;
-        for (const { key } of tombstones) bytes += RECORD_BYTES + 2 * key.length;
-      }
+      if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica)) return;
+      const indexed = (await ctx.store.tombstones?.count()) ?? null;
+      latest = indexed ?? latest;
+      // PostgreSQL counts its keys with a query.
+      if (startMs < dueMs || ctx.store.database === "PostgreSQL") return;
+      if (indexed === null) [latest, keys] = await countAll(ctx);
+      else keys = await countLiveKeys(ctx);
       const endMs = ctx.clock.monotonicMs();
-      latest = { count, bytes };
-      keys = scanned - count;
       dueMs = endMs + Math.min(IDLE_FACTOR * (endMs - startMs), ctx.limits.countEveryMs);
     },
   };
+}
+
+async function countAll(ctx: Context): Promise<[tombstones: TombstoneCount, keys: number]> {
+  let [count, keyBytes, scanned] = [0, 0, 0];
+  const onPage = (page: readonly string[]) => {
+    // The empty key is reserved for the members.
+    scanned += page.filter((key) => key !== "").length;
+  };
+  for await (const tombstones of scanTombstones(ctx, ctx.limits.countSleepFactor, onPage)) {
+    count += tombstones.length;
+    for (const { key } of tombstones) keyBytes += key.length;
+  }
+  return [{ count, bytes: redisTombstoneBytes(count, keyBytes) }, scanned - count];
+}
+
+/** Needs a complete index of live keys, since it reads no record. */
+async function countLiveKeys({ store, clock, stop, limits }: Context): Promise<number> {
+  let count = 0;
+  for (let after = ""; !stop.signal.aborted; ) {
+    const startMs = clock.monotonicMs();
+    const page = await store.recordIds("value", { after, limit: limits.pageEntriesMax, live: true });
+    count += page.length;
+    if (page.length < limits.pageEntriesMax) break;
+    after = page.at(-1) as string;
+    await clock.sleep(limits.countSleepFactor * (clock.monotonicMs() - startMs), stop.signal);
+  }
+  return count;
 }

@@ -6,17 +6,18 @@ import type { Page } from "../ports.ts";
 export type Tombstone = { readonly key: Key; readonly version: number; readonly day: number };
 
 /**
- * Yields the tombstones in pages, from the store's index if it has one, and otherwise by scanning all keys. It sleeps `idleFactor` times as
+ * Yields the tombstones in pages, from the store's index if that is complete, and otherwise by scanning all keys. It sleeps `idleFactor` times as
  * long as each page took, so that the scan does not affect client latency.
  *
- * @param onPage gets the keys that each page has examined
+ * @param onPage gets the keys that each page has examined. With it, all keys are scanned
  */
 export async function* scanTombstones(
   ctx: Context,
   idleFactor: number,
   onPage?: (keys: readonly string[]) => void,
 ): AsyncGenerator<readonly Tombstone[], void, undefined> {
-  const { tombstones, scans = ctx.store } = ctx.store;
+  const { scans = ctx.store } = ctx.store;
+  const tombstones = onPage === undefined && (await ctx.store.tombstones?.count()) != null ? ctx.store.tombstones : undefined;
   for (let after: string | null = null; !ctx.stop.signal.aborted; ) {
     const startMs = ctx.clock.monotonicMs();
     const page: Page<string> = { after, limit: ctx.limits.pageEntriesMax };

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { instanceName } from "../../protocol/ids.ts";
 import type { Change, Key, KeyState, LeaseId, Write } from "../../protocol/types.ts";
-import { type CheckFn, id, instance, progress, put, putAll } from "./store-harness.ts";
+import { type CheckFn, completeLiveIndex, id, instance, progress, put, putAll } from "./store-harness.ts";
 
 export function derivedTests(check: CheckFn): void {
   check("lists the instances above the executed prefix in id order", async ({ open }) => {
@@ -178,6 +178,30 @@ export function scanTests(check: CheckFn): void {
     assert.deepEqual(await store.recordIds("value", { prefix: "a", after: "", limit: 10 }), ["a", "a\xff"]);
     assert.deepEqual(await store.recordIds("value", { prefix: "a", after: "a", limit: 10 }), ["a\xff"]);
     assert.deepEqual([await store.recordIds("bucket", all), await store.recordIds("lease", all)], [["5.7"], []]);
+  });
+
+  check("a scan of live keys omits tombstones, and all other scans have them", async ({ open }) => {
+    const store = await open();
+    const last = "\xff".repeat(1_024);
+    const live = (range = {}) => store.recordIds("value", { ...all, live: true, ...range });
+    await store.transact(
+      putAll(put("", "1", 1), put("a", null, 2), leased("b", a), put("b1", "1", 1), put("c", null, 2), put(last, "1", 1)),
+    );
+    await store.transact(putAll({ kind: "bucket", id: "5.7", record: { closed: true } }));
+    await completeLiveIndex(store);
+    assert.deepEqual(await live(), ["", "b", "b1", last]);
+    await store.transact(putAll(put("a", "", 3), put("b1", null, 2), put("b2", null, 2), { kind: "value", id: "c", record: null }));
+    assert.deepEqual(await live(), ["", "a", "b", last]);
+    const ranges = [{ after: "", limit: 1 }, { prefix: "b" }, { after: "b" }, { prefix: "\xff" }, { prefix: "a", after: "b" }];
+    assert.deepEqual(await Promise.all(ranges.map(live)), [["a"], ["b"], [last], [last], []]);
+    assert.deepEqual(await store.recordIds("value", { prefix: "b", after: "b1", limit: 9 }), ["b2"]);
+    const cursors = ["b5.7", "k", "ka", "kb", "kb1", "kb2", `k${last}`, `x${a}b`];
+    for (const [i, after] of [null, ...cursors].entries())
+      assert.deepEqual(
+        (await store.scanState({ after, limit: 5 })).map(({ cursor }) => cursor),
+        cursors.slice(i, i + 5),
+      );
+    assert.equal((await store.summary()).records, cursors.length);
   });
 
   check("lists the keys of a lease, and the leases of keys", async ({ open }) => {

@@ -2,8 +2,10 @@
 import type { Transaction } from "../../proposals/ports.ts";
 import type { MemoryDisk } from "../../proposals/store/memory.ts";
 import type { TransactionalStore } from "../../proposals/store/transaction.ts";
+import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
 import { instanceId, instanceName, replicaId, slot } from "../../protocol/ids.ts";
 import type { Epoch, InstanceRecord, Key, Progress, Write } from "../../protocol/types.ts";
+import { until } from "../support/wait.ts";
 
 /** One replica's storage, and processes on it. */
 export type Harness = {
@@ -61,4 +63,8 @@ export type CheckFn = (title: string, body: (harness: Harness) => Promise<void>)
 /** Makes scans of the live keys return tombstones too, as Redis does before cluster format 9. */
 export function withoutLiveIndex(disk: MemoryDisk): void {
   Object.defineProperty(disk, "live", { get: () => [...disk.state] });
+}
+
+export async function completeLiveIndex(store: TransactionalStore): Promise<void> {
+  await until("the index of live keys is complete", async () => !(await store.buildLiveIndex(FIRST_TOMBSTONE_INDEX_FORMAT, 250)));
 }

@@ -11,7 +11,7 @@ import { createRng, type Rng } from "../../sim/random.ts";
 import { noLog as log } from "../support/log.ts";
 import { startRedis, type TestRedis } from "../support/redis.ts";
 import { seed } from "../support/seed.ts";
-import { put, putAll } from "./store-harness.ts";
+import { completeLiveIndex, put, putAll } from "./store-harness.ts";
 
 async function start(t: TestContext, args: readonly string[] = []) {
   const redis = await startRedis({ args });
@@ -86,6 +86,39 @@ for (const args of [[], ["--zset-max-listpack-entries", "8"]])
     assert.deepEqual(await store.stateNames({ prefix: "", after: null, limit: 9 }), []);
     assert.ok((await encodings(redis)).length === 0, "no empty leaf stays");
   });
+
+test(`two processes index tombstones while keys change and Redis is killed: SEED=${seed}`, async (t) => {
+  const { redis, open } = await start(t);
+  const rng = createRng(`${seed}`);
+  const isLive = new Map<string, boolean>();
+  const keysThat = (live: boolean) => [...isLive.keys()].filter((key) => isLive.get(key) === live).sort();
+  const all = { after: null, limit: 10_000 };
+  let stores = [await open("a"), await open("b")];
+  for (let round = 0; round < 60; round++) {
+    const keys = [...Array.from({ length: 30 }, () => randomKey(rng)), ...[...isLive.keys()].filter(() => rng.chance(0.03))];
+    const writes = keys.map((key) => rng.pick([put(key, "1", 1), put(key, null, 2), { kind: "value", id: key, record: null }]));
+    for (const { id, record } of writes) record === null ? isLive.delete(id) : isLive.set(id, record.value !== null);
+    const steps = stores.map((store) => store.buildLiveIndex(round < 25 ? 8 : 9, rng.between(1, 60)));
+    await Promise.all([...steps, rng.pick(stores).transact(putAll(...writes)), stores[0].moveNames(rng.between(1, 100))]);
+    if (round === 32) {
+      await redis.kill();
+      await Promise.all(stores.map((store) => store.close()));
+      await redis.restart();
+      stores = [await open("c"), await open("d")];
+    }
+    if (round % 6 < 5) continue;
+    await compare(stores[0], { keys: new Set(isLive.keys()) }, rng);
+    assert.deepEqual(
+      (await stores[0].recordIds("value", { ...all, live: true })).filter((key) => isLive.get(key)),
+      keysThat(true),
+    );
+  }
+  const [store] = stores;
+  await completeLiveIndex(store);
+  assert.deepEqual(await store.recordIds("value", { ...all, live: true }), keysThat(true));
+  assert.deepEqual(await store.tombstones.keys(all), keysThat(false));
+  assert.equal((await store.tombstones.count()).count, keysThat(false).length);
+});
 
 test("names after an empty leaf are listed", async (t) => {
   const { open } = await start(t);

@@ -17,7 +17,7 @@ import { createRng, type Rng } from "../../sim/random.ts";
 import { startPostgres, type TestPostgres } from "../support/postgres.ts";
 import { until } from "../support/wait.ts";
 import { storeContract } from "./store-contract.ts";
-import { increment, put, putAll } from "./store-harness.ts";
+import { completeLiveIndex, increment, put, putAll } from "./store-harness.ts";
 import { type PostgresHarness, postgresHarness, quietOptions } from "./store-postgres-harness.ts";
 
 let url = process.env["EPOXY_TEST_POSTGRES_URL"] ?? "";
@@ -106,6 +106,40 @@ describe("postgres store: tables", () => {
     assert.deepEqual(await store.scans?.recordIds("value", { after: null, limit: 9 }), ["a"]);
     // A pooler in front of another database has its own number of connections.
     if (server !== null) assert.deepEqual([without, await connections()], [2, 3]);
+  });
+});
+
+describe("postgres store: the index of live keys", () => {
+  const live = { after: null, limit: 9, live: true };
+
+  test("is added to an older schema during writes, and replaces the invalid index of a failed build", async (t) => {
+    const { open, query, schema } = harnessFor(t);
+    const first = await open();
+    await first.transact(putAll(put("a", null, 2), put("b", "1", 1)));
+    await query(`DROP INDEX ${schema}.data_live`);
+    await assert.rejects(query(`CREATE INDEX CONCURRENTLY data_live ON ${schema}.data ((1 / (length(name) - 2)))`));
+    assert.deepEqual(await first.recordIds("value", live), ["a", "b"]);
+    await query(`DROP FUNCTION ${schema}.live_names_1`);
+    const [builder, other] = [await open(), await open()];
+    assert.deepEqual(await builder.recordIds("value", live), ["a", "b"]);
+    await until("the index is built", async () => {
+      await other.transact(increment("c"));
+      return !(await builder.buildLiveIndex(8, 1));
+    });
+    await completeLiveIndex(other);
+    for (const store of [first, builder, other]) assert.deepEqual(await store.recordIds("value", live), ["b", "c"]);
+  });
+
+  test("a scan fetches no tombstone, even if deletes have bloated the index", async (t) => {
+    if (server === null) return t.skip("only on a plain PostgreSQL that the test has started");
+    const { open, query, schema } = harnessFor(t);
+    await open();
+    await query(`INSERT INTO ${schema}.data SELECT ('k' || i)::bytea, '', '', false FROM generate_series(10000, 19999) i`);
+    await query(`UPDATE ${schema}.data SET tombstone = true WHERE name < 'k19990'`);
+    await query(`VACUUM (ANALYZE) ${schema}.data`);
+    const fetched = `SELECT (seq_tup_read + idx_tup_fetch)::int FROM pg_stat_xact_user_tables WHERE relid = '${schema}.data'::regclass`;
+    const scan = `SELECT count(*) AS rows FROM ${schema}.live_names_1('k', 'l', 32, '', 'z')`;
+    assert.deepEqual(await query(`SELECT (${fetched} AND rows > 0) FROM (${scan}) scan`), [[10]]);
   });
 });
 

@@ -101,7 +101,7 @@ async function startBoth(t: TestContext, storage = createMemoryDisk()) {
   return { client, commit, storage };
 }
 
-for (const format of [1, 4])
+for (const format of [1, 4, 9])
   test(`the same batches end in the same way in Redis and in memory, format ${format}: SEED=${seed}`, async (t) => {
     const redis = await startRedis();
     t.after(() => redis.stop());
@@ -111,10 +111,11 @@ for (const format of [1, 4])
     const client = new Redis(redis.url);
     t.after(() => client.disconnect());
     const stored = (name: string) => client.getBuffer(Buffer.from(PREFIX + name, "latin1"));
-    const { listNames, moveNames } = scriptsFor({ prefix: PREFIX, processId: "" });
+    const { listNames, moveNames, indexTombstones } = scriptsFor({ prefix: PREFIX, processId: "" });
     const run = ({ source, keys }: Script, ...args: string[]) => client.call("EVAL", source, keys.length, ...keys, ...args);
     if (format === 4) assert.equal(await run(moveNames, "0", "0", ""), "");
-    const claimKey = Buffer.from(PREFIX + (format === 4 ? SETS.claim : SETS.earlyClaim), "latin1");
+    if (format === 9) await run(indexTombstones);
+    const claimKey = Buffer.from(PREFIX + { 1: SETS.earlyClaim, 4: SETS.claim, 9: SETS.lateClaim }[format], "latin1");
     const rng = createRng(`${seed}`);
     for (let i = 0; i < BATCHES; i++) {
       const process = rng.pick(processes);
@@ -125,7 +126,7 @@ for (const format of [1, 4])
       assert.deepEqual(outcome, await process.memory.commit(batch), `batch ${i}`);
       // A claim ends after a time in Redis and after some batches in memory: here after eight in both, unless the time is over.
       if (i % 8 === 7) await client.del(claimKey);
-      if (format === 4 && rng.chance(0.5)) await run(moveNames, "1", "0", "");
+      if (format >= 4 && rng.chance(0.5)) await run(moveNames, "1", "0", "");
       await client.persist(claimKey);
       const claim = (await client.getBuffer(claimKey))?.toString("latin1").split("\n")[1];
       if (claim === undefined) storage.claim = null;

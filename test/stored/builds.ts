@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { brotliDecompressSync } from "node:zlib";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
@@ -71,6 +72,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     await until("all hold the same", async () => new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1);
     const { format } = cluster.replica(1).report();
     if (one.store.database === "Redis") await movesNames(cluster, one);
+    await listsLiveKeys(one);
     if (format >= 7) await releasesLease(one, format >= 8 ? 1 : undefined);
   });
 
@@ -125,6 +127,17 @@ async function movesNames(cluster: MemoryCluster, one: SimDatacenter): Promise<v
   assert.ok(moved > 0);
   assert.deepEqual(await keysOf(one), keys);
   assert.deepEqual(await one.store.stateNames({ prefix: "", after: null, limit: 100_000 }), names);
+}
+
+/** The server builds the index of live keys by itself. */
+async function listsLiveKeys({ store }: SimDatacenter): Promise<void> {
+  const all = { after: null, limit: 1_000 };
+  const keys = await store.recordIds("value", all);
+  const states = await store.read("value", keys);
+  const live = keys.filter((_, i) => states[i]?.value !== null);
+  assert.ok(keys.includes(DELETED) && !live.includes(DELETED));
+  await until("lists skip the tombstones", async () => isDeepStrictEqual(await store.recordIds("value", { ...all, live: true }), live));
+  assert.deepEqual(await store.recordIds("value", all), keys);
 }
 
 /** Without the fields that responses have gained since. */

@@ -41,6 +41,8 @@ await one.client.put("large", "l".repeat(2 ** 20));
 cluster.isolate(3);
 for (let i = 0; i < 300; i++) await fetch(`${(i % 2 === 0 ? one : two).url}/v1/kv/contested`, { method: "PUT", body: `${i}` });
 
+// In a build that has an index of live keys: the first datacenter's is complete, and later tombstones are indexed as they are written.
+if ("buildLiveIndex" in one.store) while (await one.store.buildLiveIndex(9, 250)) {}
 // In a build of format 4 or later: some names of records are in small sets, and later ones are not yet.
 for (const { store } of datacenters) if ("moveNames" in store) await store.moveNames(9);
 

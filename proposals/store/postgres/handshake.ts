@@ -31,6 +31,8 @@ export type Handshake = {
   /** The counter at the start of the session. If `problems` is empty, all batches up to it are durable. */
   readonly counter: number;
   readonly problems: readonly string[];
+  /** Also set by live-index.ts when it has built the index. */
+  hasLiveIndex: boolean;
   /** The last batch that the process's earlier sessions committed. Null if that is no longer known. */
   readonly last: { readonly batch: number; readonly outcome: string | null } | null;
 };
@@ -84,7 +86,15 @@ export async function shakeHands(
   history.storeId = head.storeId;
   history.counter = Math.max(history.counter, Number(counter));
   const last = batch === null ? null : { batch: Number(batch), outcome: outcome as string | null };
-  return { dialect, number, serverId: head.serverId, counter: Number(counter), problems, last };
+  return {
+    dialect,
+    number,
+    serverId: head.serverId,
+    counter: Number(counter),
+    problems,
+    last,
+    hasLiveIndex: found.hasTables ? found.hasLiveIndex : dialect.isNative,
+  };
 }
 
 /** Marks the database, so that the processes that cannot know of the loss refuse it too, also after a restart. */

@@ -5,14 +5,16 @@
 import { TAG_BYTES } from "../record-codec.ts";
 import { type Dialect, lockGate, nodeIsInStep } from "./dialect.ts";
 import { DATA, LOG } from "./layout.ts";
+import { IS_LIVE_KEY, KEY_OF_NAME, LIVE_INDEX } from "./tables.ts";
 
 export const HEAD_ROW = 2;
+export const LIVE_NAMES = "live_names_1";
+const IN_RANGE = "name >= lowest AND name < below";
 
-export function readFunctions(dialect: Dialect): string[] {
-  const { engine, s } = dialect;
-  const inStep = nodeIsInStep(dialect);
-  // A stable function reads one snapshot. For `data` on Citus the gate does that job, and only a volatile function may take a lock.
-  const define = (signature: string, body: string, head = "counter") => `
+/** A stable function reads one snapshot. For `data` on Citus the gate does that job, and only a volatile function may take a lock. */
+function defineFunction(dialect: Dialect, signature: string, body: string, head = "counter"): string {
+  const { s } = dialect;
+  return `
     CREATE FUNCTION ${s}.${signature} RETURNS TABLE (o_kind int4, o_name bytea, o_bytes bytea)
     LANGUAGE plpgsql ${body.includes("LOCK TABLE") ? "VOLATILE" : "STABLE"} ${dialect.functionSettings} AS $$
     DECLARE h_writes int8;
@@ -21,22 +23,50 @@ export function readFunctions(dialect: Dialect): string[] {
       RETURN QUERY SELECT ${HEAD_ROW}::int4, convert_to(${dialect.serverId}, 'UTF8'),
         convert_to(concat_ws(' ', store_id, coalesce(failover, 'none'), rolled_back::text, ${head}), 'UTF8') FROM ${s}.head WHERE id = 1;
     END $$`;
-  const enterGate = engine === "citus" ? `${lockGate(dialect, "SHARE")} SELECT data_writes INTO h_writes FROM ${s}.head WHERE id = 1;` : "";
+}
+
+function enterGate(dialect: Dialect): string {
+  return dialect.engine === "citus"
+    ? `${lockGate(dialect, "SHARE")} SELECT data_writes INTO h_writes FROM ${dialect.s}.head WHERE id = 1;`
+    : "";
+}
+
+function selectNames(dialect: Dialect, condition: string, order = "name"): string {
+  return `RETURN QUERY SELECT ${DATA}::int4, name, NULL::bytea FROM ${dialect.s}.data
+    WHERE ${condition} ${nodeIsInStep(dialect)} ORDER BY ${order} LIMIT most;`;
+}
+
+/** Like `names_1`, for a range of keys, whose bounds it also takes without their prefix. Without a valid index it returns tombstones too. */
+export function liveNamesFunction(dialect: Dialect): string {
+  return defineFunction(
+    dialect,
+    `${LIVE_NAMES}(lowest bytea, below bytea, most int8, lowest_key bytea, below_key bytea)`,
+    `${enterGate(dialect)}
+    IF EXISTS (SELECT 1 FROM pg_index WHERE indexrelid = to_regclass('${dialect.s}.${LIVE_INDEX}') AND indisvalid) THEN
+      ${selectNames(dialect, `${IS_LIVE_KEY} AND ${KEY_OF_NAME} >= lowest_key AND ${KEY_OF_NAME} < below_key`, KEY_OF_NAME)}
+    ELSE ${selectNames(dialect, IN_RANGE)}
+    END IF;`,
+  );
+}
+
+export function readFunctions(dialect: Dialect): string[] {
+  const { s } = dialect;
+  const inStep = nodeIsInStep(dialect);
+  const define = (signature: string, body: string, head?: string) => defineFunction(dialect, signature, body, head);
   const records = (table: string, kind: number, more: string) => `
     RETURN QUERY SELECT ${kind}::int4, name, CASE WHEN length(body) + ${TAG_BYTES} < shorter THEN tag || body ELSE tag END
       FROM ${s}.${table} WHERE name = ANY (${table}_names) ${more};`;
-  const names = (more: string) => `${enterGate}
-    RETURN QUERY SELECT ${DATA}::int4, name, NULL::bytea FROM ${s}.data
-      WHERE name >= lowest AND name < below ${more} ${inStep} ORDER BY name LIMIT most;`;
+  const names = (more: string) => `${enterGate(dialect)} ${selectNames(dialect, `${IN_RANGE} ${more}`)}`;
   return [
     // A record of `shorter` bytes or more is returned as its tag alone.
     define(
       "records_1(log_names bytea[], data_names bytea[], shorter int8)",
-      `IF cardinality(data_names) > 0 THEN ${enterGate} ${records("data", DATA, inStep)} END IF;
+      `IF cardinality(data_names) > 0 THEN ${enterGate(dialect)} ${records("data", DATA, inStep)} END IF;
        IF cardinality(log_names) > 0 THEN ${records("log", LOG, "")} END IF;`,
     ),
     define("names_1(lowest bytea, below bytea, most int8)", names("")),
     define("tombstones_1(lowest bytea, below bytea, most int8)", names("AND tombstone")),
+    ...(dialect.isNative ? [liveNamesFunction(dialect)] : []),
     define(
       "open_instances_1(above bytea, most int8)",
       `RETURN QUERY SELECT ${LOG}::int4, member, NULL::bytea FROM ${s}.open_instances WHERE member > above ORDER BY member LIMIT most;`,

@@ -1,17 +1,19 @@
 /** The backend's reads, over the SQL functions of read-functions.ts. */
+import { fixedLimits } from "../../../protocol/limits.ts";
 import type { Key } from "../../../protocol/types.ts";
 import type { TombstoneIndex } from "../../ports.ts";
 import { type Backend, type BackendReads, SHORT_BYTES } from "../backend.ts";
-import { afterPrefix, stateName } from "../keys.ts";
+import { afterPrefix, stateName, VALUE_PREFIX } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
 import { bytea, byteaArray, DATA, LOG, nameOf, rowOf, textOf } from "./layout.ts";
-import { changesWithin, firstPlace } from "./read-functions.ts";
+import { changesWithin, firstPlace, LIVE_NAMES } from "./read-functions.ts";
 import type { Read } from "./session.ts";
 
 const ANY_SIZE = 2 ** 31;
 /** No name in the state index starts with this byte. */
 const ABOVE_ALL_NAMES = "\xff";
+const ABOVE_ALL_KEYS = "\xff".repeat(fixedLimits.keyBytesMax + 1);
 /** The disk space of a tombstone's row and its two index entries, each of which also has the key. */
 const TOMBSTONE_BYTES = 100;
 
@@ -30,7 +32,7 @@ export async function readRecords(
   return { found: new Map(rows.map(([table, key, bytes]) => [nameOf(table, textOf(key)), bytes as Buffer])), counter: Number(head[0]) };
 }
 
-export function backendReads(read: Read): BackendReads {
+export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendReads {
   return {
     read: readTogether(async (names) => {
       const { found } = await readRecords(read, names, ANY_SIZE);
@@ -40,8 +42,13 @@ export function backendReads(read: Read): BackendReads {
       const { found } = await readRecords(read, names, SHORT_BYTES);
       return names.map((name) => found.get(name) ?? null).map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));
     },
-    stateMembers: ({ from, exclusive, before }, limit) =>
-      readNames(read, "names_1", [bytea(exclusive ? `${from}\0` : from), bytea(before ?? ABOVE_ALL_NAMES), limit]),
+    stateMembers({ from, exclusive, before, live }, limit) {
+      const [lowest, below] = [exclusive ? `${from}\0` : from, before ?? ABOVE_ALL_NAMES];
+      const values = [bytea(lowest), bytea(below), limit];
+      if (!live || !hasLiveIndex()) return readNames(read, "names_1", values);
+      const keys = [lowest, below].map((name) => bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS));
+      return readNames(read, LIVE_NAMES, [...values, ...keys]);
+    },
     async entries({ from, step, limit, bytesMax }) {
       const lowest = step > 0 ? from : from - limit + 1;
       const { rows, head } = await (limit === 0

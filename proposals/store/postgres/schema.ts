@@ -3,20 +3,30 @@ import { randomUUID } from "node:crypto";
 import type { Query } from "./connection.ts";
 import { type Dialect, dialectOf, type Engine } from "./dialect.ts";
 import { REFUSALS, Refusal } from "./errors.ts";
-import { readFunctions } from "./read-functions.ts";
-import { SCHEMA_VERSION, tableStatements } from "./tables.ts";
+import { LIVE_NAMES, readFunctions } from "./read-functions.ts";
+import { LIVE_INDEX, SCHEMA_VERSION, tableStatements } from "./tables.ts";
 import { writeFunctions } from "./write-functions.ts";
 
 const POSTGRES_MAJOR_MIN = 15;
 
-export type Probe = { readonly dialect: Dialect; readonly hasSchema: boolean; readonly hasTables: boolean };
+export type Probe = {
+  readonly dialect: Dialect;
+  readonly hasSchema: boolean;
+  readonly hasTables: boolean;
+  readonly hasLiveFunction: boolean;
+  /** Whether it has both that function and a valid index of live keys. */
+  readonly hasLiveIndex: boolean;
+};
 
 /** Reads the catalog only. @throws Refusal for a standby or an old PostgreSQL */
 export async function probe(query: Query, schema: string): Promise<Probe> {
   const hasTable = (name: string) => `EXISTS (SELECT 1 FROM pg_tables WHERE schemaname = $1 AND tablename = '${name}')`;
-  const [[version, isStandby, hasCitus, hasSchema, hasTables, hasGate] = []] = await query(
+  const [[version, isStandby, hasCitus, hasSchema, hasTables, hasGate, hasLiveFunction, isIndexValid] = []] = await query(
     `SELECT version(), pg_is_in_recovery(), EXISTS (SELECT 1 FROM pg_extension WHERE extname = 'citus'),
-       EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1), ${hasTable("head")}, ${hasTable("gate")}`,
+       EXISTS (SELECT 1 FROM pg_namespace WHERE nspname = $1), ${hasTable("head")}, ${hasTable("gate")},
+       EXISTS (SELECT 1 FROM pg_proc JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = $1 AND proname = '${LIVE_NAMES}'),
+       EXISTS (SELECT 1 FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
+         WHERE nspname = $1 AND relname = '${LIVE_INDEX}' AND indisvalid)`,
     [schema],
   );
   if (isStandby === true) throw new Refusal(REFUSALS.standby);
@@ -26,7 +36,13 @@ export async function probe(query: Query, schema: string): Promise<Probe> {
   const major = Number(/^PostgreSQL (\d+)/.exec(`${version}`)?.[1] ?? POSTGRES_MAJOR_MIN);
   if (dialect.isNative && major < POSTGRES_MAJOR_MIN)
     throw new Refusal({ what: `is version ${major}`, fix: `use version ${POSTGRES_MAJOR_MIN} or newer` });
-  return { dialect, hasSchema: hasSchema === true, hasTables: hasTables === true };
+  return {
+    dialect,
+    hasSchema: hasSchema === true,
+    hasTables: hasTables === true,
+    hasLiveFunction: hasLiveFunction === true,
+    hasLiveIndex: hasLiveFunction === true && isIndexValid === true,
+  };
 }
 
 function engineOf(version: string, isCitus: boolean): Engine {

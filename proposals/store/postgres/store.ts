@@ -9,6 +9,7 @@ import { createStore } from "../transaction.ts";
 import { checkWarnings, findOldestSnapshot, readHead } from "./checks.ts";
 import { type BatchWriter, createBatchWriter } from "./commit.ts";
 import { type Link, openLink } from "./link.ts";
+import { createLiveIndexBuilder } from "./live-index.ts";
 import { backendReads, headReads, tombstoneIndex } from "./reads.ts";
 import type { Read } from "./session.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
@@ -42,9 +43,12 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
     defer: (run) => void setImmediate(run),
     later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
   });
+  const liveIndex = createLiveIndexBuilder(link, address, options.log);
   let snapshotAge = 0;
   return {
     ...store,
+    buildLiveIndex: async () => liveIndex.step(),
+    close: () => store.close().finally(liveIndex.close),
     reachable: () => link.session() !== null,
     whyUnusable: link.whyUnusable,
     checkDurability: link.checkDurability,
@@ -66,14 +70,15 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
   const { callBytesMax = CALL_BYTES_MAX } = options;
   const read: Read = (name, values) => link.use((session) => session.read(name, values));
   const scan: Read = (name, values) => link.use((session) => session.scan(name, values));
+  const hasLiveIndex = (): boolean => link.session()?.hasLiveIndex === true;
   return {
     database: "PostgreSQL",
     processId: link.history.processId,
     session: () => link.session()?.number ?? null,
     ...createBatchWriter(link, { changesMax, changesBytesMax, resendMs, callBytesMax }),
-    ...backendReads(read),
+    ...backendReads(read, hasLiveIndex),
     ...headReads(read),
-    scans: backendReads(scan),
+    scans: backendReads(scan, hasLiveIndex),
     tombstones: tombstoneIndex(scan),
     moveNames: async () => false,
     space: createSpaceReader(() => link.use(({ query, dialect }) => tableBytes(query, dialect)), options.capacityBytes ?? null),

@@ -1,11 +1,23 @@
 /** The tables of schema version 1. Decision 28 explains them. */
+import { VALUE_PREFIX } from "../keys.ts";
 import type { Dialect } from "./dialect.ts";
 import { NODE_OUT_OF_STEP } from "./errors.ts";
 
 /** Function names end in the version too, so that two builds can share a schema during an upgrade. */
 export const SCHEMA_VERSION = 1;
 
-export function tableStatements({ engine, s, isNative }: Dialect): string[] {
+export const LIVE_INDEX = "data_live";
+/** The index is on an expression, so that the planner cannot take the primary key instead, which looks cheaper after many deletes. */
+export const KEY_OF_NAME = "substring(name FROM 2)";
+export const IS_LIVE_KEY = `NOT tombstone AND get_byte(name, 0) = ${VALUE_PREFIX.charCodeAt(0)}`;
+
+/** What follows CREATE INDEX. */
+export function liveIndexDefinition({ s }: Dialect): string {
+  return `${LIVE_INDEX} ON ${s}.data ((${KEY_OF_NAME})) WHERE ${IS_LIVE_KEY}`;
+}
+
+export function tableStatements(dialect: Dialect): string[] {
+  const { engine, s, isNative } = dialect;
   // YugabyteDB would hash the first column, and a range scan would read the whole table.
   const ascending = engine === "yugabyte" ? " ASC" : "";
   const key = (column: string) => `PRIMARY KEY (${column}${ascending})`;
@@ -28,6 +40,7 @@ export function tableStatements({ engine, s, isNative }: Dialect): string[] {
     `CREATE TABLE ${s}.data (name bytea, tag bytea NOT NULL, body bytea NOT NULL, tombstone bool NOT NULL, ${key("name")})
        ${storage("fillfactor = 90, vacuum_truncate = off")}`,
     `CREATE INDEX data_tombstones ON ${s}.data (name${ascending}) WHERE tombstone`,
+    ...(isNative ? [`CREATE INDEX ${liveIndexDefinition(dialect)}`] : []),
     `CREATE TABLE ${s}.open_instances (member bytea, ${key("member")}) ${highChurn(100)}`,
     // `start` is the sum of the weights of all earlier changes.
     `CREATE TABLE ${s}.changes (place int8, start int8 NOT NULL, body bytea NOT NULL, ${key("place")}) ${highChurn(100)}`,

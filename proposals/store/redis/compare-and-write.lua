@@ -1,11 +1,11 @@
 -- Commits one batch of optimistic transactions (../README.md). A resent batch gets its stored reply. Otherwise each transaction in turn
 -- has its tags validated, yields to another process's claim, and is applied. The digest, the counter and the reply are stored last.
 --
--- scripts.ts prepends `call`, `dropFromLeaves`, the limits in upper case, and all key names that do not come from KEYS.
+-- scripts.ts prepends `call`, `openNames`, the constants in upper case, and all key names that do not come from KEYS.
 --
 -- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
--- ARGV: one flat list, built by pack.ts and encoded by values.ts. Six values describe the batch. Then each transaction has a header of 19
--- values, followed by its lists. The header has the ends of the 13 lists, the flags `writes` and `claims`, and the digest delta in 4 parts.
+-- ARGV: one flat list, built by pack.ts and encoded by values.ts. Six values describe the batch. Then each transaction has a header of 21
+-- values, followed by its lists. The header has the ends of the 15 lists, the flags `writes` and `claims`, and the digest delta in 4 parts.
 -- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
 -- was applied. The position after its last check means that it yielded to a claim.
 --
@@ -89,11 +89,13 @@ local function failedChecks(list, names, from, indexes, absent, tags)
   return failed
 end
 
-local found = changesState and call('MGET', earlyClaimKey, claimKey, digestKey, keptKey) or call('MGET', earlyClaimKey, claimKey)
+local found = changesState and call('MGET', earlyClaimKey, claimKey, lateClaimKey, digestKey, keptKey)
+  or call('MGET', earlyClaimKey, claimKey, lateClaimKey)
 -- The record that a process has claimed after it lost several races: "PROCESS\nRECORD". Once there are leaves, `earlyClaimKey` has a set,
--- which counts as absent here.
-local earlyClaim, digest, kept = found[1], found[3], found[4]
+-- which counts as absent here. From format 9, `claimKey` has FENCE.
+local earlyClaim, digest, kept = found[1], found[4], found[5]
 local claim = earlyClaim or found[2]
+if claim == FENCE then claim, claimKey = found[3], lateClaimKey end
 local claimed, isOurs
 if claim then
   local line = string.find(claim, '\n', 1, true)
@@ -108,9 +110,9 @@ local failures, anyFailed, applied = '', false, false
 local at = 7
 for transaction = 1, transactions do
   -- Where each list begins, which is also where the one before it ends.
-  local compared, indexes, absent, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, appends, following,
-    writes, claims, a, b, c, d = unpack(batch, at, at + 18)
-  local names = at + 19
+  local compared, indexes, absent, tags, puts, drops, openAdds, openDrops, openRanges, stateAdds, stateDrops, tombstoneAdds,
+    tombstoneDrops, appends, following, writes, claims, a, b, c, d = unpack(batch, at, at + 20)
+  local names = at + 21
   at = following
 
   local failed = failedChecks(batch, names, anyFailed and names or compared, indexes, absent, tags)
@@ -146,8 +148,10 @@ for transaction = 1, transactions do
     if openDrops < openRanges then callMany('ZREM', openKey, batch, openDrops, openRanges) end
     for i = openRanges, stateAdds - 1, 2 do call('ZREMRANGEBYLEX', openKey, batch[i], batch[i + 1]) end
     if stateAdds < stateDrops then callMany('ZADD', stateKey, batch, stateAdds, stateDrops) end
-    if stateDrops < appends and callMany('ZREM', stateKey, batch, stateDrops, appends) < appends - stateDrops then
-      dropFromLeaves(batch, stateDrops, appends)
+    -- Between the adds and the drops, since both have the names that live keys would have.
+    if tombstoneAdds < appends then openNames().moveTombstones(batch, tombstoneAdds, tombstoneDrops, appends) end
+    if stateDrops < tombstoneAdds and callMany('ZREM', stateKey, batch, stateDrops, tombstoneAdds) < tombstoneAdds - stateDrops then
+      openNames().dropFromLeaves(batch, stateDrops, tombstoneAdds)
     end
     for i = appends, following - 1 do
       -- Either can be negative if `keptKey` was deleted while the stream had changes.

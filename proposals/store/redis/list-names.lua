@@ -1,20 +1,24 @@
--- Returns the names in a range, in several lists: the names in leaves in ascending order, then those in the large set.
--- ARGV: the beginning and the end of the range, as ZRANGEBYLEX takes them; the most names in leaves and in the large set
-local min, max, limit = ARGV[1], ARGV[2], ARGV[3]
-local lists, left = {}, tonumber(limit)
-local bound = boundAbove(string.sub(min, 2))
-while bound do
-  local names = call('ZRANGEBYLEX', leafOf(bound), min, max, 'LIMIT', '0', left)
-  lists[#lists + 1] = names
-  left = left - #names
-  if left == 0 then
-    -- Later names of the large set are not wanted.
-    max = '(' .. names[#names]
-    break
+-- Returns the names in one or two ranges. Each range has several lists: its names in leaves in ascending order, then those in the large set.
+-- ARGV: the beginning and the end of a range, as ZRANGEBYLEX takes them; the most names in its leaves and in the large set; a second range
+local lists, limit = {}, ARGV[3]
+local function addRange(min, max)
+  local left = tonumber(limit)
+  local bound = boundAbove(string.sub(min, 2))
+  while bound do
+    local names = call('ZRANGEBYLEX', leafOf(bound), min, max, 'LIMIT', '0', left)
+    lists[#lists + 1] = names
+    left = left - #names
+    if left == 0 then
+      -- Later names of the large set are not wanted.
+      max = '(' .. names[#names]
+      break
+    end
+    -- This bound and the next one, if they are in the range. If this one is not, no later leaf has names of the range.
+    local bounds = call('ZRANGEBYLEX', boundsKey, '[' .. bound, max, 'LIMIT', '0', '2')
+    bound = bounds[1] and (bounds[2] or boundAbove(bound))
   end
-  -- This bound and the next one, if they are in the range. If this one is not, no later leaf has names of the range.
-  local bounds = call('ZRANGEBYLEX', boundsKey, '[' .. bound, max, 'LIMIT', '0', '2')
-  bound = bounds[1] and (bounds[2] or boundAbove(bound))
+  lists[#lists + 1] = call('ZRANGEBYLEX', stateKey, min, max, 'LIMIT', '0', limit)
 end
-lists[#lists + 1] = call('ZRANGEBYLEX', stateKey, min, max, 'LIMIT', '0', limit)
+addRange(ARGV[1], ARGV[2])
+if ARGV[4] then addRange(ARGV[4], ARGV[5]) end
 return lists

@@ -31,7 +31,7 @@ type CheckGroups = {
   readonly absent: readonly Check[];
 };
 
-const HEADER_VALUES = 19;
+const HEADER_VALUES = 21;
 const INDEX_PREFIX = recordName("index", "");
 /** With fewer records, MGET costs more than a GETRANGE for each. */
 const MGET_RECORDS_MIN = 4;
@@ -81,7 +81,7 @@ function groupChecks({ checks, claims }: BatchTransaction, verified: ReadonlyMap
 
 /** @returns the checks in their packed order */
 function packTransaction(writer: Writer, transaction: BatchTransaction, groups: CheckGroups, prefix: string): Check[] {
-  const { puts, drops, open, state, appends } = transaction;
+  const { puts, drops, open, state, tombstones, appends } = transaction;
   const { repeated, compared, indexes, absent } = groups;
   const checks = repeated.concat(compared, indexes, absent);
   const tags = checks.length - absent.length;
@@ -98,6 +98,8 @@ function packTransaction(writer: Writer, transaction: BatchTransaction, groups: 
     2 * open.upTo.length,
     2 * state.adds.length,
     state.drops.length,
+    tombstones?.adds.length ?? 0,
+    tombstones?.drops.length ?? 0,
     appends.length,
   ];
   packHeader(writer, transaction, lengths);
@@ -114,6 +116,7 @@ function packTransaction(writer: Writer, transaction: BatchTransaction, groups: 
     writeString(writer, to, "[");
   }
   packMembership(writer, state);
+  if (tombstones !== undefined) for (const member of tombstones.adds.concat(tombstones.drops)) writeString(writer, member);
   for (const entry of appends) writeBytes(writer, entry);
   return checks;
 }

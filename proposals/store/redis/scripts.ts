@@ -2,21 +2,26 @@
 import { readFileSync } from "node:fs";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { CLAIM_MS, LARGE_CHANGE_BYTES } from "../backend.ts";
-import { outcomesName, SETS } from "../keys.ts";
+import { outcomesName, recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX } from "../keys.ts";
 import type { RedisStoreOptions } from "./options.ts";
 
 /** A script's source and its KEYS. */
 export type Script = { readonly source: string; readonly keys: readonly Buffer[] };
-export type Scripts = Readonly<Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames" | "readChanges", Script>>;
+export type Scripts = Readonly<
+  Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames" | "indexTombstones" | "readChanges", Script>
+>;
 
 /** How long Redis remembers the outcomes of a process that has stopped writing. */
 const REMEMBERED_S = 24 * 60 * 60;
+/** What index-tombstones.lua stores in the keys that older builds need. */
+const FENCE = "format 9";
 
 const read = (file: string): string => readFileSync(new URL(`./${file}.lua`, import.meta.url), "utf8");
 const sources = {
   compareAndWrite: read("compare-and-write"),
   names: read("names"),
-  dropNames: read("drop-names"),
+  changeNames: read("change-names"),
+  indexTombstones: read("index-tombstones"),
   listNames: read("list-names"),
   countNames: read("count-names"),
   moveNames: read("move-names"),
@@ -37,15 +42,29 @@ export function scriptsFor({
   const constants = (values: Readonly<Record<string, string | number>>): string =>
     `local call, ${Object.keys(values).join(", ")} = redis.call, ${Object.values(values).map(literal).join(", ")}\n`;
   const [stateKey, earlyClaimKey] = [prefix + SETS.state, prefix + SETS.earlyClaim];
+  const claimKey = prefix + SETS.claim;
   const names =
-    constants({ stateKey, earlyClaimKey, boundsKey: prefix + SETS.leaves, countKey: prefix + SETS.namesInLeaves }) + sources.names;
-  // Few batches delete from leaves. In a function of their own, the functions of names.lua are created only for those.
-  const dropFromLeaves = `local function dropFromLeaves(list, from, to)\n${names}${sources.dropNames}end\n`;
+    constants({
+      stateKey,
+      earlyClaimKey,
+      leavesKey: prefix + SETS.leaves,
+      lateBoundsKey: prefix + SETS.lateBounds,
+      countKey: prefix + SETS.namesInLeaves,
+      tombstonesKey: prefix + SETS.tombstones,
+      LIVE: VALUE_PREFIX,
+      DELETED: TOMBSTONE_PREFIX,
+    }) + sources.names;
+  // Few batches delete or move names. In a function of their own, the functions for that are created only for those.
+  const openNames = `local function openNames()\n${names}${sources.changeNames}
+    return { dropFromLeaves = dropFromLeaves, moveTombstones = moveTombstones } end\n`;
+  const migration = constants({ claimKey, cursorKey: prefix + SETS.indexedUpTo, recordPrefix: prefix + recordName("value", ""), FENCE });
   const streamKeys = { changesKey: prefix + SETS.changes, keptKey: prefix + SETS.changesKept, lastChangeKey: prefix + SETS.lastChange };
   const settings = constants({
     stateKey,
     earlyClaimKey,
-    claimKey: prefix + SETS.claim,
+    claimKey,
+    lateClaimKey: prefix + SETS.lateClaim,
+    FENCE,
     digestKey: prefix + SETS.digest,
     openKey: prefix + SETS.open,
     ...streamKeys,
@@ -56,12 +75,13 @@ export function scriptsFor({
   });
   return {
     compareAndWrite: {
-      source: dropFromLeaves + settings + sources.compareAndWrite,
+      source: openNames + settings + sources.compareAndWrite,
       keys: [outcomesName(processId), SETS.counter].map((name) => Buffer.from(prefix + name, "latin1")),
     },
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
     moveNames: { source: names + sources.moveNames, keys: [] },
+    indexTombstones: { source: names + migration + sources.changeNames + sources.indexTombstones, keys: [] },
     readChanges: { source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges, keys: [] },
   };
 }

@@ -9,7 +9,7 @@ import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backe
 import type { DatabaseStore } from "../database.ts";
 import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
-import { createChecksumCodec } from "../record-codec.ts";
+import { createChecksumCodec, type RecordCodec } from "../record-codec.ts";
 import { createStore } from "../transaction.ts";
 import { checkAdvisories } from "./advisories.ts";
 import { createRedis } from "./connection.ts";
@@ -17,6 +17,7 @@ import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
 import { readSpace, readUsage } from "./info.ts";
 import { createMaxmemoryCheck, readQuota } from "./maxmemory.ts";
+import { createNameIndex } from "./name-index.ts";
 import type { RedisStoreOptions } from "./options.ts";
 import { checkPermissions } from "./permissions.ts";
 import { queryAsDefaultUser } from "./probe.ts";
@@ -67,11 +68,12 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     redis.disconnect();
     throw error;
   }
-  const store = createStore(redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes }), {
+  const codec = createChecksumCodec({ limits, formats });
+  const store = createStore(redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes }), {
     ...options,
     counter: sender.counter(),
     limits,
-    codec: createChecksumCodec({ limits, formats }),
+    codec,
     // Runs after this turn of the event loop, so that everything from one read of the network goes in one batch.
     defer: (run) => void setImmediate(run),
     later: options.later ?? ((ms, run) => void setTimeout(run, ms)),
@@ -89,6 +91,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
 }
 
 type BackendParts = {
+  readonly codec: RecordCodec;
   readonly sender: Sender;
   readonly scripts: Scripts;
   readonly redis: Redis;
@@ -97,7 +100,7 @@ type BackendParts = {
   readonly capacityBytes: number | null;
 };
 
-function redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes }: BackendParts): Backend {
+function redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const [open, digest] = [key(SETS.open), key(SETS.digest)];
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
@@ -106,28 +109,33 @@ function redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes
     const [first, last, entries] = (await run(scripts.readChanges, from, step, limit, bytesMax)) as [number, number, Buffer[]];
     return { first, last, entries };
   };
+  const reads: Pick<Backend, "read" | "readShort"> = {
+    read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[], isNoPermission),
+    async readShort(names) {
+      const found = (await run({ source: readShort, keys: names.map(key) }, SHORT_BYTES)) as Buffer[];
+      return found.map((bytes) => (bytes.length === 0 ? null : bytes));
+    },
+  };
   /** The steps of the move sweep through the large set, so that each finds the names that have collected for its leaves. */
   let nextToMove: Buffer = Buffer.alloc(0);
   return {
     database: "Redis",
     processId,
     session: sender.session,
-    read: readTogether(async (names) => (await sender.call(["MGET", ...names.map(key)])) as (Buffer | null)[], isNoPermission),
-    async readShort(names) {
-      const found = (await run({ source: readShort, keys: names.map(key) }, SHORT_BYTES)) as Buffer[];
-      return found.map((bytes) => (bytes.length === 0 ? null : bytes));
-    },
+    ...reads,
+    ...createNameIndex({ ...reads, run, scripts, codec }),
     commit: (batch) => sender.commit(batch),
     async openMembers(after, limit) {
-      const found = await sender.call(["ZRANGEBYLEX", open, after === null ? "-" : lex("(", after), "+", "LIMIT", 0, limit]);
+      const found = await sender.call([
+        "ZRANGEBYLEX",
+        open,
+        after === null ? "-" : Buffer.from(`(${after}`, "latin1"),
+        "+",
+        "LIMIT",
+        0,
+        limit,
+      ]);
       return (found as Buffer[]).map((member) => member.toString("latin1"));
-    },
-    async stateMembers({ from, exclusive, before }, limit) {
-      const [min, max] = [lex(exclusive ? "(" : "[", from), before === null ? "+" : lex("(", before)];
-      const lists = (await run(scripts.listNames, min, max, limit)) as Buffer[][];
-      const all = lists.flat().map((member) => member.toString("latin1"));
-      const last = lists.at(-1)?.length ?? 0;
-      return last === 0 || last === all.length ? all : all.sort().slice(0, limit);
     },
     entries: readChanges,
     firstPosition: async () => (await readChanges(NO_ENTRIES)).first,
@@ -148,8 +156,4 @@ function redisBackend({ sender, scripts, redis, prefix, processId, capacityBytes
       redis.disconnect();
     },
   };
-}
-
-function lex(bracket: "(" | "[", member: string): Buffer {
-  return Buffer.from(bracket + member, "latin1");
 }
