@@ -1,6 +1,7 @@
 /** The requests of `epoxy backup` to one address. */
 
 import { Agent, type Dispatcher } from "undici";
+import { lookup } from "../../dns/lookup.ts";
 import { type Failure, NothingHappened } from "../../epoxy-client/src/errors.ts";
 import { parseFailure } from "../../epoxy-client/src/outcome.ts";
 import { staleByDefault } from "../../server/backup/mark-stale.ts";
@@ -67,7 +68,7 @@ async function get({ url, token, tls }: Server, path: string): Promise<Body> {
   const headers = token === null ? {} : { authorization: `Bearer ${token}` };
   const { origin, pathname, search } = new URL(url + path);
   const limits = { headersTimeout: IDLE_TIMEOUT_MS, bodyTimeout: IDLE_TIMEOUT_MS };
-  const response = await new Agent({ connect: tls })
+  const response = await new Agent({ connect: { ...tls, lookup } })
     .request({ origin, path: pathname + search, method: "GET", headers, ...limits })
     .catch((error: Error) => {
       const message = `cannot reach ${url} (${error.message}): check the address, and the server there`;

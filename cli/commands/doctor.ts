@@ -1,6 +1,7 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { connect } from "node:tls";
+import { lookup } from "../../dns/lookup.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import type { Member } from "../../epoxy-client/src/types.ts";
 import { clusterFindings, type FromServers } from "../../health/checks.ts";
@@ -111,6 +112,7 @@ function certificateAt({ hostname, port }: URL): Promise<X509Certificate | undef
     const socket = connect({
       host,
       port: Number(port || 443),
+      lookup,
       rejectUnauthorized: false,
       ...(isIP(host) === 0 ? { servername: host } : {}),
     });

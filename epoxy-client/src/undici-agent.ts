@@ -1,6 +1,7 @@
 /** Sends requests from Node. Only this file uses undici, whose dispatcher needs a fifth of the CPU time of the global `fetch`. */
 import { createSecureContext, type SecureContext } from "node:tls";
 import { buildConnector, type Dispatcher, Agent as Undici } from "undici";
+import { lookupOrLastKnown } from "../../dns/lookup.ts";
 import { type Agent, httpUrl, type Received } from "./http.ts";
 import type { NoResponseReason } from "./pending.ts";
 
@@ -14,7 +15,7 @@ const whyByCode: Readonly<Record<string, NoResponseReason>> = {
  * A host name may have unreachable addresses. By default, Node gives each address except the last a quarter of a second, which is shorter
  * than a round trip between distant regions.
  */
-const connect = { timeout: 3_000, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 };
+const connect = { timeout: 3_000, lookup: lookupOrLastKnown, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 1_000 };
 
 type TlsOptions<Pem = string> = { readonly [Name in "ca" | "cert" | "key"]?: Pem | undefined } & {
   readonly passphrase?: string | undefined;

@@ -1,6 +1,7 @@
 /** Connections to other datacenters: by TLS where the URL begins with https://, with the certificate that this datacenter has now. */
 import { TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
+import { lookupOrLastKnown } from "../../dns/lookup.ts";
 import { closeOnCaRemoval } from "../access/ca-removal.ts";
 import { secureOptions, type Tls } from "../access/certificates.ts";
 import type { Live } from "../access/live.ts";
@@ -15,7 +16,8 @@ export function createConnectPeer({ now, onChange }: Live<Tls | null>): ConnectP
   const make = () => {
     const tls = now();
     const own = tls === null ? {} : secureOptions(tls);
-    return buildConnector({ timeout: CONNECT_MS, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS, ...own });
+    const resolution = { lookup: lookupOrLastKnown, autoSelectFamily: true, autoSelectFamilyAttemptTimeout: ADDRESS_MS };
+    return buildConnector({ timeout: CONNECT_MS, ...resolution, ...own });
   };
   let connect = make();
   onChange(() => {

@@ -10,6 +10,7 @@ export const root = fileURLToPath(new URL("../..", import.meta.url));
 /** The paths of removed copies. They are used again, so that tsx finds the unchanged files in its cache. */
 const freePaths: string[] = [];
 const COPIED = [
+  "dns",
   "input",
   "protocol",
   "proposals",

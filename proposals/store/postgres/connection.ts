@@ -1,6 +1,7 @@
 /** One connection to PostgreSQL. It executes queries in the order of the calls, and is never reopened. */
 import { Socket } from "node:net";
 import pg from "pg";
+import { lookup } from "../../../dns/lookup.ts";
 import { NO_RESPONSE } from "./errors.ts";
 import { negotiateTls, type Ssl } from "./tls.ts";
 import type { PostgresAddress } from "./url.ts";
@@ -37,9 +38,16 @@ export function connect(address: PostgresAddress, options: ConnectOptions): Prom
   return negotiateTls(address, (ssl) => open(address.server, ssl, options));
 }
 
+/** The driver has no `lookup` option. It calls `connect` with a port and a host, or with the path of a Unix socket. */
+class ResolvingSocket extends Socket {
+  override connect(portOrPath: unknown, host?: unknown): this {
+    return super.connect(typeof host === "string" ? { port: Number(portOrPath), host, lookup } : { path: String(portOrPath) });
+  }
+}
+
 async function open(server: PostgresAddress["server"], ssl: Ssl, options: ConnectOptions): Promise<Connection> {
   // The socket is ours, so that it can be destroyed. An unresponsive server would not complete a graceful close.
-  const socket = new Socket();
+  const socket = new ResolvingSocket();
   const client = new pg.Client({ ...server, ssl, stream: () => socket, keepAlive: true, pipeline: true });
   let failure: unknown = null;
   let isOpen = false;
