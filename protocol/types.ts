@@ -367,6 +367,7 @@ export type Records = {
   previous: PreviousRecord;
   counts: CountsRecord;
   resync: ResyncRecord;
+  backup: { readonly takenAtMs: number };
 };
 export type RecordKind = keyof Records;
 

@@ -5,7 +5,18 @@ import { fileURLToPath } from "node:url";
 import { transform } from "@bare-ts/tools";
 
 const wire = new URL("../protocol/wire/", import.meta.url);
-const schemas = ["v1", "records-v1", "records-v2", "copied-v1", "format-v1", "previous-v1", "counts-v1", "deleted-v1", "resync-v1"];
+const schemas = [
+  "v1",
+  "records-v1",
+  "records-v2",
+  "copied-v1",
+  "format-v1",
+  "previous-v1",
+  "counts-v1",
+  "deleted-v1",
+  "resync-v1",
+  "backup-v1",
+];
 /** What later formats of the cluster add to published schemas. */
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
 /** @type {Record<string, string[]>} */
@@ -98,7 +109,7 @@ export function generate(schema) {
     'import * as bare from "../bare.ts";',
     ...(body.some((block) => block.includes("bounds.")) ? ['import { bounds } from "../bounds.ts";'] : []),
     ...(body.some((block) => block.includes("Caching(")) ? ['import { readCaching, writeCaching } from "../encoding-cache.ts";'] : []),
-    'import * as scalars from "../scalars.ts";',
+    ...(body.some((block) => block.includes("scalars.")) ? ['import * as scalars from "../scalars.ts";'] : []),
   ];
   return `${[head.join("\n"), ...body].join("\n\n").trimEnd()}\n`;
 }

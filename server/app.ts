@@ -25,6 +25,7 @@ import { slowRequestLog } from "./http/slow-requests.ts";
 import { timeHeader } from "./http/time-header.ts";
 import { requireWholeBody } from "./http/whole-bodies.ts";
 import { addBackupRoute } from "./routes/backup.ts";
+import { addBackupConfirmRoute } from "./routes/backup-confirm.ts";
 import { addClusterRoutes } from "./routes/cluster.ts";
 import { addConsoleRoutes } from "./routes/console.ts";
 import { addDeletionsRoute } from "./routes/deletions.ts";
@@ -126,6 +127,7 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addInstanceRoutes(app, deps);
   addWatchRoute(app, deps);
   addBackupRoute(app, deps);
+  addBackupConfirmRoute(app, deps);
   addHealthRoutes(app, deps);
   app.get("/openapi.json", { schema: { hide: true } }, async () => app.swagger());
   addConsoleRoutes(app, deps, { admission, others, changes });

@@ -1,5 +1,6 @@
 /** Connects the gauges of a server or worker to its components. */
 import { validityOf } from "./access/validity.ts";
+import { readLastBackupMs } from "./backup/last-backup.ts";
 import { systemClock } from "./clock.ts";
 import type { Components } from "./components.ts";
 import { countWorkers } from "./console/has-worker.ts";
@@ -24,6 +25,7 @@ export function exportServerMetrics(components: Components, signal: AbortSignal)
     capacityBytes: settings.storeCapacity,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
+    lastBackupMs: startSampler(deps, { what: "the time of the last backup", isScan: false, measure: () => readLastBackupMs(store) }),
   });
   return (count) => {
     watchers = count;

@@ -5,8 +5,11 @@ import { lookup } from "../../dns/lookup.ts";
 import { type Failure, NothingHappened } from "../../epoxy-client/src/errors.ts";
 import { parseFailure } from "../../epoxy-client/src/outcome.ts";
 import { staleByDefault } from "../../server/backup/mark-stale.ts";
+import type { Head } from "../../server/backup/write.ts";
 import type { ClientTls } from "../client-credentials.ts";
+import { messageOf } from "../exit.ts";
 import { io } from "../io.ts";
+import { note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 /** The idle timeout of the download. The server sends data more often than this. */
@@ -22,7 +25,7 @@ type DownloadOptions = { readonly allowsStale: boolean; readonly showsProgress: 
 /** @throws NothingHappened. `chunks` throw it too, if the connection breaks */
 export async function download(server: Server, { allowsStale, showsProgress, isClean }: DownloadOptions): Promise<Download> {
   const { url } = server;
-  const body = await (allowsStale ? get(server, "/v1/backup") : getFresh(server));
+  const body = await (allowsStale ? request(server, "/v1/backup") : getFresh(server));
   const progress = showsProgress && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
   async function* received() {
     let bytes = 0;
@@ -45,31 +48,46 @@ export async function download(server: Server, { allowsStale, showsProgress, isC
   return { chunks: allowsStale ? staleByDefault(received(), `what ${url} sent`) : received(), end };
 }
 
+/** Reports a saved backup for the server's metrics. Never rejects, because the backup is good either way. */
+export async function confirm(server: Server, head: Head): Promise<void> {
+  // Servers up to 0.3.0 have neither this field nor the route.
+  if (head.stale !== false) return;
+  try {
+    await (await request(server, "/v1/backup/confirm", head)).dump();
+  } catch (error) {
+    note(`Warning: the backup is complete, but the server has not recorded it, so an alert on its age may fire: ${messageOf(error)}`);
+  }
+}
+
 async function getFresh(server: Server): Promise<Body> {
   try {
-    return await get(server, "/v1/backup?read=linearizable");
+    return await request(server, "/v1/backup?read=linearizable");
   } catch (error) {
     if (!isUnknownParameter(error)) throw error;
   }
   // Servers up to 0.3.0 run the read barrier only for a linearizable list.
-  const page = await get(server, "/v1/kv?read=linearizable&limit=1&keysOnly=true").catch((error: unknown) => {
+  const page = await request(server, "/v1/kv?read=linearizable&limit=1&keysOnly=true").catch((error: unknown) => {
     if (!isUnknownParameter(error)) throw error;
     throw refused(server.url, { ...error, message: `${server.url} is too old to confirm that it is up to date: upgrade it` });
   });
   await page.dump();
-  return get(server, "/v1/backup");
+  return request(server, "/v1/backup");
 }
 
 function isUnknownParameter(error: unknown): error is NothingHappened {
   return error instanceof NothingHappened && error.status === 400 && error.code === "badRequest";
 }
 
-async function get({ url, token, tls }: Server, path: string): Promise<Body> {
+async function request({ url, token, tls }: Server, path: string, json?: object): Promise<Body> {
   const headers = token === null ? {} : { authorization: `Bearer ${token}` };
   const { origin, pathname, search } = new URL(url + path);
   const limits = { headersTimeout: IDLE_TIMEOUT_MS, bodyTimeout: IDLE_TIMEOUT_MS };
+  const content =
+    json === undefined
+      ? { method: "GET", headers }
+      : { method: "POST", headers: { ...headers, "content-type": "application/json" }, body: JSON.stringify(json) };
   const response = await new Agent({ connect: { ...tls, lookup } })
-    .request({ origin, path: pathname + search, method: "GET", headers, ...limits })
+    .request({ origin, path: pathname + search, ...content, ...limits })
     .catch((error: Error) => {
       const message = `cannot reach ${url} (${error.message}): check the address, and the server there`;
       throw refused(url, { code: "unreachable", message, status: null, details: {} }, error);

@@ -8,7 +8,7 @@ import { CommandError, exit, messageOf } from "../exit.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { placeOf } from "../output-file.ts";
-import { type Download, download } from "./backup-download.ts";
+import { confirm, type Download, download } from "./backup-download.ts";
 import { fileTarget, streamTarget } from "./backup-target.ts";
 
 /** `refusal`: why this address gave no fresh backup. An attempt that has one accepts a stale backup. */
@@ -40,6 +40,7 @@ export async function backup(file: string, { strict = false }: { readonly strict
         note("Give --api the address of a datacenter that has a quorum. With --strict, a stale backup is an error and replaces no file.");
       }
       io().exitCode = exit.done;
+      await confirm({ url, token, tls }, head);
       return;
     } catch (error) {
       // The exit code is that of the last address, whether or not earlier ones were tried again.

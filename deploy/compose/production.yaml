@@ -99,6 +99,34 @@ services:
       start_period: 2m
     stop_grace_period: 15s
 
+  # Scheduled backups. They need ../backup, and go to a folder of the VM, which outlives `docker compose down --volumes`.
+  backup:
+    <<: *hardened
+    profiles: [backup]
+    image: ${IMAGE:-}
+    entrypoint: [sh, /etc/epoxy/backup/schedule.sh, "/var/lib/epoxy-backup/${EPOXY_CLUSTER:-default}"]
+    env_file: .env
+    environment:
+      EPOXY_API: ${EPOXY_API_URL:-}
+      EPOXY_TOKEN_FILE: /etc/epoxy/secrets/admin-token
+      EPOXY_CA_FILE: /etc/epoxy/secrets/ca.crt
+      EPOXY_CERT_FILE: /etc/epoxy/secrets/tls.crt
+      EPOXY_KEY_FILE: /etc/epoxy/secrets/tls.key
+    volumes:
+      - { type: bind, source: ./secrets, target: /etc/epoxy/secrets, read_only: true, bind: { create_host_path: false } }
+      - { type: bind, source: ../backup, target: /etc/epoxy/backup, read_only: true, bind: { create_host_path: false } }
+      - type: bind
+        source: ${BACKUP_FOLDER:-/var/lib/epoxy-backup}
+        target: /var/lib/epoxy-backup
+        bind: { create_host_path: false }
+    # Failures are tolerated for ten minutes, so that `docker compose up --wait` returns before the cluster is formed.
+    healthcheck:
+      test: '! find "/var/lib/epoxy-backup/${EPOXY_CLUSTER:-default}" -name .failing -mmin +10 | grep .'
+      interval: 10s
+      timeout: 10s
+      start_period: 2m
+    depends_on: [epoxy]
+
   # Temporal's development server. It has no authentication, so only its UI is published, on loopback.
   temporal:
     <<: *hardened

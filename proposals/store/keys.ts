@@ -24,6 +24,7 @@ const PREFIXES = {
   previous: "m:previous",
   counts: "m:counts:",
   resync: "m:resync",
+  backup: "m:backup",
 } as const satisfies Record<RecordKind, string>;
 
 /** Names of everything besides the records. */

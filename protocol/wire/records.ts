@@ -1,6 +1,6 @@
 /**
  * The bytes of stored records: one byte for the format, then the record as in records-v1.bare, records-v2.bare, copied-v1.bare,
- * counts-v1.bare or format-v1.bare. The place where a record is stored says its kind.
+ * counts-v1.bare, backup-v1.bare or format-v1.bare. The place where a record is stored says its kind.
  */
 import { assert, unreachable } from "../assert.ts";
 import { sameDeps } from "../deps.ts";
@@ -22,6 +22,7 @@ import type {
 } from "../types.ts";
 import { samePayload } from "../value.ts";
 import * as bare from "./bare.ts";
+import * as backup from "./generated/backup-v1.ts";
 import * as copied from "./generated/copied-v1.ts";
 import * as counts from "./generated/counts-v1.ts";
 import * as deleted from "./generated/deleted-v1.ts";
@@ -63,6 +64,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
   counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
+  backup: withFirstByte({ write: backup.writeBackupRecord, read: backup.readBackupRecord }),
 };
 
 export const RECORD_KINDS = Object.keys(codecs) as readonly RecordKind[];

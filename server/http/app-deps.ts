@@ -35,7 +35,17 @@ export type AppDeps = {
   readonly replica: Replica;
   readonly store: Pick<
     Store,
-    "database" | "scans" | "changes" | "changesBackFrom" | "lastChange" | "oldestChange" | "recordIds" | "read" | "readShort" | "readCached"
+    | "database"
+    | "scans"
+    | "changes"
+    | "changesBackFrom"
+    | "lastChange"
+    | "oldestChange"
+    | "recordIds"
+    | "read"
+    | "readShort"
+    | "readCached"
+    | "transact"
   >;
   readonly clock: Clock;
   readonly random: Random;

@@ -17,6 +17,7 @@ export type ServerState = {
   readonly capacityBytes: number | null;
   readonly workers: () => number | null;
   readonly watchers: () => number;
+  readonly lastBackupMs: () => number | null;
 };
 
 export function addServerGauges(registry: Registry, state: ServerState): void {
@@ -69,6 +70,14 @@ export function addServerGauges(registry: Registry, state: ServerState): void {
       name: "epoxy_keys",
       help: "Keys in this datacenter, without deleted ones, as of the last count. Missing until the first count.",
       read: () => state.keys() ?? report().keys,
+    },
+    {
+      name: "epoxy_last_backup_timestamp_seconds",
+      help: "When the last complete backup of this datacenter began, stale ones excluded. 0 if it has had none.",
+      read() {
+        const takenAtMs = state.lastBackupMs();
+        return takenAtMs === null ? null : takenAtMs / 1_000;
+      },
     },
     { name: "epoxy_leases", help: "Live leases of the cluster with a TTL of at most an hour.", read: () => report().leases },
     { name: "epoxy_leases_limit", help: "The number of leases at which new ones are refused.", read: () => limits.leasesMax },

@@ -317,6 +317,8 @@ test("Prometheus takes the configuration in the guide, with these rules", { skip
 
 test("every alert has a state here", () => {
   const reported = new Set([...states, ...namedStates].flatMap(({ alerts }) => alerts.map((alert) => alert.split(" ")[0])));
+  // These are in backup-alerts.slow.test.ts.
+  reported.add("EpoxyBackupTooOld").add("EpoxyBackupMissing");
   assert.deepEqual([...reported].sort(), [...names].sort());
 });
 

@@ -128,6 +128,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/leases/{id}/renew",
     "/v1/watch",
     "/v1/backup",
+    "/v1/backup/confirm",
     "/v1/cluster",
     "/v1/cluster/replicas",
     "/v1/cluster/replicas/{id}",

@@ -26,7 +26,7 @@ const timeoutMs = 30_000;
 function scraper(report: () => ReplicaReport, given: Partial<ServerState & ProcessIdentity> = {}) {
   const registry = new Registry();
   const nothing = () => null;
-  const store = { storeTakesWrites: () => true, usage: nothing, keys: nothing, capacityBytes: null };
+  const store = { storeTakesWrites: () => true, usage: nothing, keys: nothing, lastBackupMs: nothing, capacityBytes: null };
   const workers = () => countWorkers(report().processes);
   addServerGauges(registry, { limits: defaultLimits, report, ...store, workers, watchers: () => 0, ...given });
   const settings = { cluster: "prod", name: "configured" };

@@ -28,6 +28,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     workers: nothing,
     capacityBytes: null,
     watchers: () => 0,
+    lastBackupMs: nothing,
   });
   return (await registry.getMetricsAsJSON())
     .filter(({ name }) => name.startsWith("epoxy_"))

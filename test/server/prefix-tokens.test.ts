@@ -93,6 +93,7 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["POST /v1/proposals", txn("a/1", "b/1")],
     ["GET /v1/leases"],
     ["GET /v1/backup"],
+    ["POST /v1/backup/confirm", {}],
     ["GET /v1/instances/1.1"],
     ["GET /metrics"],
     ["GET /console/keys?search=a/"],

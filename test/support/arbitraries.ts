@@ -355,6 +355,7 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     gaps: few(struct({ replica: anyReplicaId, from: anyUint, to: anyUint })),
   }),
   previous: struct({ untilMs: anyUint }),
+  backup: struct({ takenAtMs: anyUint }),
   counts: struct({ copiedIn: maybeEpoch, counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })) }),
   processes: struct({ processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })) }),
 };

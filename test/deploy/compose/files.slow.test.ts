@@ -34,7 +34,7 @@ const required = {
 describe("the compose files", { skip: program === null && "docker-compose is missing: npm run setup -- --test-tools installs it" }, () => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-compose-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
-  for (const path of ["compose.yaml", "compose/laptop.yaml", "compose/production.yaml", "compose/start-valkey.sh", "redis"]) {
+  for (const path of ["compose.yaml", "compose/laptop.yaml", "compose/production.yaml", "compose/start-valkey.sh", "redis", "backup"]) {
     cpSync(join(repository, "deploy", path), join(folder, "deploy", path), { recursive: true });
   }
 
@@ -77,7 +77,11 @@ describe("the compose files", { skip: program === null && "docker-compose is mis
   });
 
   test("production.yaml runs without privileges, and mounts files that exist", () => {
-    const services = servicesOf("compose/production.yaml", { ...required, COMPOSE_PROFILES: "temporal,consul" });
+    const services = servicesOf("compose/production.yaml", {
+      ...required,
+      COMPOSE_PROFILES: "temporal,consul,backup",
+      BACKUP_FOLDER: folder,
+    });
     for (const [name, { user, read_only, cap_drop, volumes = [] }] of Object.entries(services)) {
       assert.deepEqual([user, read_only, cap_drop], [name === "chown" ? "0:0" : "10001:10001", true, ["ALL"]], name);
       for (const { type, source } of volumes) assert.ok(type !== "bind" || source.endsWith("/secrets") || existsSync(source), source);

@@ -205,6 +205,19 @@ groups:
           {
             summary: "the {{ $labels.certificate }} certificate of {{ $labels.datacenter }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}",
           }
+      # A backup of any datacenter counts. The alerts look back, because that datacenter may be down.
+      - record: cluster:epoxy_last_backup_timestamp_seconds
+        expr: max by (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
+      - alert: EpoxyBackupTooOld
+        expr: time() - (max_over_time(cluster:epoxy_last_backup_timestamp_seconds[3d]) > 0) > 36 * 3600 and on (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
+        for: 10m
+        labels: { severity: ticket }
+        annotations: { summary: "the last good backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old" }
+      - alert: EpoxyBackupMissing
+        # The offset gives a new cluster time for its first backup. Unlike `for`, it does not start again after a gap in the scrapes.
+        expr: max_over_time(cluster:epoxy_last_backup_timestamp_seconds[3d]) == 0 and max_over_time(cluster:epoxy_last_backup_timestamp_seconds[1d] offset 36h) and on (job, cluster) (epoxy_last_backup_timestamp_seconds * on (job, instance) group_left (cluster) instance:epoxy_names)
+        labels: { severity: ticket }
+        annotations: { summary: "no datacenter of cluster {{ $labels.cluster }} reports a good backup" }
       - alert: EpoxyManyLeases
         expr: max by (job, cluster) (epoxy_leases / epoxy_leases_limit * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.8
         for: 10m

@@ -1,6 +1,10 @@
 # Writes a backup into the folder $1, and then deletes all but the newest $2 backups of the same cluster there.
 # A stale backup goes into $1/stale, which keeps only the newest, and the exit code is then 1. The caller sets the deadline.
 set -eu
+case ${2:-0} in 0* | *[!0-9]*)
+  echo "The number of backups to keep is \"${2:-}\": set it to a whole number of at least 1" >&2
+  exit 2
+esac
 mkdir -p "$1"
 cd "$1"
 
