@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { lacksCompiler } from "../faults/torture/disk/synced.ts";
+import { startRedis } from "../support/redis.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import type { calls } from "./program.ts";
 
@@ -69,6 +70,9 @@ describe("name resolution", { skip: missing !== null && `it needs ${missing}` },
     await untilAsked(LOST);
     await call("lookup", "up.test");
     for (const [name, scheme] of [...schemes, ["temporal", ""]]) await assertConnects(t, (address) => call(name, scheme + address));
+    const redis = await startRedis();
+    t.after(() => redis.stop());
+    assert.equal(await call("pingAfterReconnect", "up.test", redis.port), "PONG");
   });
 
   test("results and errors are those of dns.lookup, even while other code blocks the thread pool", options, async (t) => {

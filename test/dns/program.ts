@@ -33,6 +33,14 @@ export const calls = {
     const { inspectStore } = await import("../../server/store/open.ts");
     await (await inspectStore(url)).isReady();
   },
+  async pingAfterReconnect(host: string, port: number) {
+    const { createRedis } = await import("../../proposals/store/redis/connection.ts");
+    const redis = createRedis({ host, port }).on("error", () => {});
+    await redis.ping();
+    redis.disconnect(true);
+    await new Promise((resolve) => redis.once("ready", resolve));
+    return redis.ping();
+  },
   async temporal(address: string) {
     const { openClient } = await import("../../server/temporal/connection.ts");
     await openClient({ cluster: "c", address, namespace: "default" }, console).client.connection.ensureConnected();
