@@ -54,6 +54,8 @@ export type PlanOptions = {
   readonly executedFrontier?: Frontier;
   /** The instance that this one was last found to wait for. If that one is still not committed, the plan stops there. None is always safe. */
   readonly waitsFor?: (id: InstanceId) => InstanceId | undefined;
+  /** Whether a reachable peer has executed the instance, so that it will be fetched. False is always safe. */
+  readonly isExecutedByPeer?: (id: InstanceId) => boolean;
   /** After this many instances the plan ends with the component that it completes next, so that one plan stays small. */
   readonly visitMax: number;
 };
@@ -101,7 +103,22 @@ export function planExecution(view: View, root: InstanceId, options: PlanOptions
   const isFree = record !== null && record.deps.explicit.length === 0 && frontierWithin(record.deps.floor, passed);
   if (isFree && record.epoch <= epoch) return { kind: "ready", components: [[root]] };
   const graph: Graph = { view, options, progress, epoch, links, nodes: new Map(), passed, entered: new Map() };
-  return walk(graph, root);
+  const blocker = record === null || record.epoch > epoch ? null : distantBlocker(graph, record);
+  return blocker === null ? walk(graph, root) : { kind: "blocked", on: [blocker], waiting: [root] };
+}
+
+/** Step 52a: the top of a floor that is far above execution if that instance is missing, or else the missing one that it waits for. */
+function distantBlocker(graph: Graph, { id, epoch, value, deps }: InstanceRecord): InstanceId | null {
+  if (value === "nop") return null;
+  for (const [replica, slot] of deps.floor) {
+    if (slot - frontierSlot(graph.passed, replica) <= BLOCKED_VISIT_MAX) continue;
+    const top = instanceId(replica, slot);
+    if (!countsFor(graph, id, epoch)(top) || isExecuted(graph, top)) continue;
+    const blocker = committed(graph, top) === null ? top : graph.options.waitsFor?.(top);
+    if (blocker === undefined || graph.options.isExecutedByPeer?.(blocker) !== true) continue;
+    if (!isExecuted(graph, blocker) && committed(graph, blocker) === null) return blocker;
+  }
+  return null;
 }
 
 function isExecuted({ view, options, progress }: Pick<Graph, "view" | "options" | "progress">, id: InstanceId): boolean {

@@ -5,7 +5,19 @@ import { root } from "./setup/run.mjs";
 import { setup } from "./setup.mjs";
 
 const withPostgres = ["stores", "capacity"];
-const names = ["overload", "leases", "memory", "import", "etcd", "instructions", "console", "consul", "everyday", ...withPostgres];
+const names = [
+  "overload",
+  "leases",
+  "memory",
+  "import",
+  "etcd",
+  "instructions",
+  "console",
+  "consul",
+  "everyday",
+  "catch-up",
+  ...withPostgres,
+];
 
 const [first = "", ...rest] = process.argv.slice(2);
 const [name, args] = names.includes(first) ? [first, rest] : ["throughput", process.argv.slice(2)];

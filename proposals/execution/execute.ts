@@ -2,14 +2,14 @@
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
 import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
-import { covers, frontierSlot } from "../../protocol/frontier.ts";
+import { covers, frontierIds, frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type { Change, Deps, Epoch, Frontier, InstanceId, Slot } from "../../protocol/types.ts";
 import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
-import { applyWrites, type Context, clusterFormat } from "../core/context.ts";
+import { applyWrites, type Context, clusterFormat, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 import { undecided } from "../core/read-instances.ts";
@@ -58,6 +58,7 @@ export function tryExecute(
     },
     executedFrontier: ctx.executed.frontier(),
     waitsFor,
+    isExecutedByPeer: (id) => [...ctx.health.all].some(([peer, { sync }]) => covers(sync?.executed ?? [], id) && !suspected(ctx, peer)),
     visitMax: ctx.limits.visitMax,
   });
   if (plan.kind === "blocked") {
@@ -247,7 +248,7 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
   const first = roots.slice(0, ctx.limits.executeRootsMax);
   for (const [i, root] of first.entries()) {
     // Each miss would otherwise execute all earlier roots again.
-    if (i % ctx.limits.catchUpBatch === 0) needRoots(tx, first.slice(i, i + ctx.limits.catchUpBatch));
+    if (i % ctx.limits.catchUpBatch === 0) needRoots(ctx, tx, first.slice(i, i + ctx.limits.catchUpBatch));
     const result = tryExecute(ctx, tx, root, seen);
     const blocker = result.kind === "blocked" ? result.on.at(-1) : undefined;
     if (result.kind === "blocked" && blocker !== undefined) for (const id of [root, ...result.waiting]) seen.set(id, blocker);
@@ -258,8 +259,15 @@ export function tryMany(ctx: Context, tx: Transaction, roots: readonly InstanceI
   return results;
 }
 
-function needRoots(tx: Transaction, ids: readonly InstanceId[]): void {
-  tx.need(() => ids.map((id) => ({ kind: "instance", id: instanceName(id) })));
+function needRoots(ctx: Context, tx: Transaction, ids: readonly InstanceId[]): void {
+  tx.need(() =>
+    ids.flatMap((id): RecordRef[] => [{ kind: "instance", id: instanceName(id) }, ...floorTops(ctx, ctx.blocked.floors.get(id) ?? [])]),
+  );
+}
+
+/** The records that a plan reads first in a backlog (PROPOSAL 52a). */
+export function floorTops({ executed }: Context, floor: Frontier): RecordRef[] {
+  return frontierIds(floor).flatMap((id) => (executed.has(id) ? [] : { kind: "instance", id: instanceName(id) }));
 }
 
 /** Executes what waited for these instances, which were committed or executed. */

@@ -1,11 +1,13 @@
 /** Drains a closed epoch: executes K, the instances that it settled (RECONFIGURE step 10). */
 
-import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
+import { linkOf } from "../../protocol/chain.ts";
+import type { Frontier, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { type Context, suspected } from "../core/context.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { roundTripMs } from "../core/round-trips.ts";
 import { executeAwaited } from "../execution/execute.ts";
 import type { Recovery } from "../recovery/sweep.ts";
+import { countAbove, isBacklogShrinking } from "../sync/catch-up.ts";
 import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 
 /** The maximum number of instances awaited at once. The next call checks the others. */
@@ -28,6 +30,7 @@ export function createDrainStep(ctx: Context, parts: Dependencies): DrainStep {
  * epoch recover. They do not query the peers first, because that costs a round trip and the peers rarely know more.
  */
 async function drainStep(ctx: Context, state: State, ids: readonly InstanceId[]): Promise<void> {
+  const before = ctx.executed.frontier();
   await executeAwaited(ctx, ids);
   for (const id of ids) if (!ctx.executed.has(id)) ctx.blocked.markUrgent(id);
   // An instance that waits for another one is not read again at each step: it may have megabytes.
@@ -49,6 +52,17 @@ async function drainStep(ctx: Context, state: State, ids: readonly InstanceId[])
   const left = ids.filter((id) => !ctx.executed.has(id)).slice(0, AWAITED_MAX);
   if (left.length === 0) await ctx.clock.sleep(ctx.limits.drainEveryMs, ctx.stop.signal);
   await Promise.all(left.map((id) => ctx.waiters.waitWithoutPolling(id, ctx.limits.drainEveryMs)));
+  await leaveToCatchUp(ctx, before);
+}
+
+/** PROPOSAL 70c: each step of a drain scans all open instances, so it pauses while a catch-up works through a long backlog of K. */
+async function leaveToCatchUp(ctx: Context, start: Frontier): Promise<void> {
+  const settled = linkOf(ctx.identity.chain, (ctx.identity.replica?.epoch ?? 0) + 1)?.settled.frontier ?? [];
+  const isLong = (): boolean => countAbove(ctx.executed.frontier(), settled) > ctx.limits.pageEntriesMax;
+  for (let before = start; isLong() && isBacklogShrinking(ctx, before) && !ctx.stop.signal.aborted; ) {
+    before = ctx.executed.frontier();
+    await ctx.clock.sleep(ctx.limits.catchUpEveryMs, ctx.stop.signal);
+  }
 }
 
 /** Backs off from a peer that returned an empty page. It learns of new decisions at the same time as this replica. */

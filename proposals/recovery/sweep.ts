@@ -10,7 +10,7 @@ import { allOpen, type Context, currentLink, suspected } from "../core/context.t
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
-import { highestKnown } from "../sync/catch-up.ts";
+import { highestKnown, isBacklogShrinking } from "../sync/catch-up.ts";
 import type { Fetcher } from "../sync/fetch.ts";
 import { createRecoverer, type Recoverer } from "./recover.ts";
 import { createRecoverySchedule, isLeftToOwner, type RecoverySchedule, type Stuck } from "./recovery-schedule.ts";
@@ -32,12 +32,15 @@ type State = Pick<Recovery, "schedule" | "recoverer"> & {
   readonly openColumns: Set<ReplicaId>;
   /** How many instances were not executed here at the last sweep. */
   openCount: number;
+  /** The executed frontier when a sweep was last due, and the sweeps that were skipped since the last one ran. */
+  executed: Frontier;
+  skipped: number;
 };
 
 export function createRecovery(ctx: Context, fetcher: State["fetcher"]): Recovery {
   const schedule = createRecoverySchedule(ctx);
   const recoverer = createRecoverer(ctx, schedule);
-  const state: State = { schedule, recoverer, fetcher, openColumns: new Set(), openCount: 0 };
+  const state: State = { schedule, recoverer, fetcher, openColumns: new Set(), openCount: 0, executed: [], skipped: 0 };
   return {
     schedule,
     recoverer,
@@ -65,7 +68,7 @@ function openInstances(ctx: Context, state: State): { readonly count: number; re
 /** One pass over all open instances: executes those that are ready, and recovers those that are due. */
 async function sweep(ctx: Context, state: State): Promise<void> {
   const { replica } = ctx.identity;
-  if (replica === null || isReceivingSnapshot(replica)) return;
+  if (replica === null || isReceivingSnapshot(replica) || skipsSweep(ctx, state)) return;
   // Reads the open instances of all owners, so that a long list of one owner does not hide what is stuck at another.
   const unknown = (await allOpen(ctx)).filter((id) => !ctx.executed.has(id));
   state.openCount = unknown.length;
@@ -106,6 +109,14 @@ async function sweep(ctx: Context, state: State): Promise<void> {
     ctx.unexecuted.recordFailure(ready, error);
     throw error;
   }
+}
+
+/** Step 70c: new commits pile up behind a backlog. While it shrinks, one sweep is skipped for each page of open instances. */
+function skipsSweep(ctx: Context, state: State): boolean {
+  const skips = (state.skipped + 1) * ctx.limits.pageEntriesMax <= state.openCount && isBacklogShrinking(ctx, state.executed);
+  state.skipped = skips ? state.skipped + 1 : 0;
+  state.executed = ctx.executed.frontier();
+  return skips;
 }
 
 /** Implements `Replica.stuck`. */

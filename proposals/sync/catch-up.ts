@@ -3,11 +3,11 @@
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { epochOfAbandoned } from "../../protocol/epoch-fence.ts";
 import { frontierSlot, maxFrontier } from "../../protocol/frontier.ts";
-import { instanceId, ownerOf } from "../../protocol/ids.ts";
+import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { CommittedInstance, SlotRange } from "../../protocol/messages.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
-import { allOpen, type Context, suspected } from "../core/context.ts";
+import { type Context, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { readInstances, undecided } from "../core/read-instances.ts";
 import { within } from "../timers.ts";
@@ -48,24 +48,44 @@ export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
 /** Fetches what `peer` has executed up to `target` and is not committed here. Ends early if the peer has none of it or is unreachable. */
 async function fetchUpTo(ctx: Context, fetcher: Fetcher, peer: ReplicaId, target: Frontier): Promise<void> {
   let emptyPages = 0;
-  const { executed } = ctx.progress;
-  // Only columns with something to fetch, which those of removed datacenters no longer have.
-  const behind = target.filter(([replica, slot]) => slot > frontierSlot(executed, replica));
-  const each = Math.ceil(ctx.limits.pageEntriesMax / Math.max(1, behind.length));
+  const columns = target.map(([replica, top]): Column => ({ replica, top, executed: 0, reached: 0, rewoundTo: -1 }));
   // Stop once the peer is suspected. Each further page would take the full timeout, and other peers have the same instances.
-  for (let done = 0; !ctx.stop.signal.aborted && !suspected(ctx, peer); done += each) {
-    const part: InstanceId[] = [];
-    // Takes all columns at the same height, because instances at the same height depend on each other.
-    for (let next = done + 1; next <= done + each; next++)
-      for (const [replica, slot] of behind) {
-        const at = frontierSlot(executed, replica) + next;
-        if (at <= slot) part.push(instanceId(replica, at as Slot));
-      }
+  while (!ctx.stop.signal.aborted && !suspected(ctx, peer)) {
+    for (const column of columns) followExecution(ctx, column, (id) => fetcher.isWanted(peer, id));
+    const part = nextPart(columns, ctx.limits.pageEntriesMax);
     if (part.length === 0) return;
     const fetched = await fetcher.fetchFrom(peer, await closeAbandoned(ctx, await missingOf(ctx, part)));
     // A peer may lack the first instances (a snapshot covered them, or the slots were unused) and have later ones. So try a few pages.
     if (fetched === "noReply" || (fetched === "nothing" && ++emptyPages >= ctx.limits.emptyPagesMax)) return;
   }
+}
+
+/** The slots of one column in a catch-up: the last to fetch, the last that is executed here, and the last that was taken for a page. */
+type Column = { readonly replica: ReplicaId; readonly top: number; executed: number; reached: number; rewoundTo: number };
+
+/**
+ * Skips what is executed. Step 70b: rewinds if execution waits for a slot of another peer's lost page, since nothing after it
+ * could execute. That happens once for each slot, so that the walk ends.
+ */
+function followExecution(ctx: Context, column: Column, isWanted: (id: InstanceId) => boolean): void {
+  const executed = frontierSlot(ctx.executed.frontier(), column.replica);
+  const isLost = executed < column.reached && executed > column.rewoundTo && isWanted(instanceId(column.replica, (executed + 1) as Slot));
+  if (isLost) column.rewoundTo = executed;
+  column.reached = isLost ? executed : Math.max(column.reached, executed);
+  column.executed = executed;
+}
+
+/** Step 70a: takes each slot from the column that is least ahead of its execution. Instances that are fetched early would only wait. */
+function nextPart(columns: readonly Column[], count: number): InstanceId[] {
+  const ahead = ({ reached, executed }: Column): number => reached - executed;
+  const part: InstanceId[] = [];
+  for (let left = columns; part.length < count; ) {
+    left = left.filter(({ reached, top }) => reached < top);
+    if (left.length === 0) break;
+    const column = left.reduce((least, other) => (ahead(other) < ahead(least) ? other : least));
+    part.push(instanceId(column.replica, ++column.reached as Slot));
+  }
+  return part;
 }
 
 /** Commits what removed owners abandoned as Nops, since no member may have a record of it (RECONFIGURE 9a). @returns the other ids */
@@ -85,7 +105,7 @@ async function missingOf(ctx: Context, part: readonly InstanceId[]): Promise<rea
   const ids = part.filter((id) => !isCommittedHere(ctx, id));
   if (ids.length === 0) return [];
   // Most of them have no record here. The list of open instances shows that without reading each one.
-  const open = new Set(await allOpen(ctx));
+  const open = await openAmong(ctx, ids);
   const begun = new Set(
     await undecided(
       ctx,
@@ -93,6 +113,21 @@ async function missingOf(ctx: Context, part: readonly InstanceId[]): Promise<rea
     ),
   );
   return ids.filter((id) => !open.has(id) || begun.has(id));
+}
+
+/** Includes those of `ids` that are open. The ids ascend in each column, and only their range is listed. */
+async function openAmong(ctx: Context, ids: readonly InstanceId[]): Promise<ReadonlySet<InstanceId>> {
+  const pages = [...new Set(ids.map(ownerOf))].map((owner) => {
+    const slots = ids.filter((id) => ownerOf(id) === owner).map(slotOf);
+    const after = (slots[0] as Slot) - 1;
+    return ctx.store.openInstances(instanceId(owner, after as Slot), (slots.at(-1) as Slot) - after);
+  });
+  return new Set((await Promise.all(pages)).flat());
+}
+
+/** Step 70c: whether more than a page is left to catch up on, and execution has advanced beyond `before`. */
+export function isBacklogShrinking(ctx: Context, before: Frontier): boolean {
+  return lagBehind(ctx) > ctx.limits.pageEntriesMax && countAbove(before, ctx.executed.frontier()) > 0;
 }
 
 /** How many instances this replica lacks that another replica has executed. */
@@ -109,7 +144,7 @@ export function lagOf(ctx: Context, peer: ReplicaId): number {
   return countAbove(maxFrontier([sync?.executed ?? [], globalFloor]), executed);
 }
 
-function countAbove(low: Frontier, high: Frontier): number {
+export function countAbove(low: Frontier, high: Frontier): number {
   return high.reduce((sum, [column, slot]) => sum + Math.max(0, slot - frontierSlot(low, column)), 0);
 }
 
@@ -124,7 +159,7 @@ export function farBehind(ctx: Context): string | null {
 /** Why this process is not ready after an absence (PROPOSAL 71). Null once it has caught up. */
 export function catchingUp(ctx: Context): string | null {
   const backlog = ctx.readiness.backlog();
-  if (backlog === null) return "this datacenter was away and does not know yet what it missed: use another one";
+  if (backlog === null) return "this datacenter was away and has yet to execute what it may have missed: use another one";
   return backlog > 0 ? lagProblem(backlog) : null;
 }
 

@@ -13,7 +13,7 @@ import { earlierFirst } from "../../protocol/value.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
 import { applyWrites, type Context, respondedSince, suspected } from "../core/context.ts";
 import { undecided } from "../core/read-instances.ts";
-import { afterCommit, execute, executeBlockedOn, tryMany } from "../execution/execute.ts";
+import { afterCommit, execute, executeBlockedOn, floorTops, tryMany } from "../execution/execute.ts";
 import { shareOf, touchedBy } from "../execution/touched.ts";
 import type { RecordRef } from "../ports.ts";
 
@@ -27,8 +27,10 @@ type Fetching = {
   readonly from: Map<ReplicaId, Page | null>;
   /** For each instance, the peers that executed it but will never have its record: a snapshot covered it, or the slot was unused. */
   readonly lacking: Map<InstanceId, Set<ReplicaId>>;
-  /** The timeout of each peer's next page: twice the time that the last one took, within bounds. */
+  /** The idle timeout of each peer's next page: twice the time that the last one took, within bounds. */
   readonly pageMs: Map<ReplicaId, number>;
+  /** How long each peer's last page took, if it arrived. */
+  readonly tookMs: Map<ReplicaId, number>;
   /** The size of each peer's next page, estimated from the instances in its last one. */
   readonly counts: Map<ReplicaId, number>;
 };
@@ -37,6 +39,7 @@ type Fetching = {
 export type Fetcher = {
   canBeFetched(id: InstanceId): boolean;
   lacks(peer: ReplicaId, id: InstanceId): boolean;
+  isWanted(peer: ReplicaId, id: InstanceId): boolean;
   isGone(epoch: Epoch, ids: readonly InstanceId[]): boolean;
   unlessBusy(peer: ReplicaId, walk: () => Promise<unknown>): Promise<void>;
   fetchFrom(peer: ReplicaId, ids: readonly InstanceId[]): Promise<Fetched>;
@@ -45,10 +48,11 @@ export type Fetcher = {
 };
 
 export function createFetcher(ctx: Context): Fetcher {
-  const fetching: Fetching = { from: new Map(), lacking: new Map(), pageMs: new Map(), counts: new Map() };
+  const fetching: Fetching = { from: new Map(), lacking: new Map(), pageMs: new Map(), tookMs: new Map(), counts: new Map() };
   return {
     canBeFetched: (id) => canBeFetched(ctx, fetching, id),
     lacks: (peer, id) => lacks(fetching, peer, id),
+    isWanted: (peer, id) => isWanted(ctx, fetching, peer, id),
     isGone: (epoch, ids) => isGone(ctx, fetching, epoch, ids),
     unlessBusy: (peer, walk) => unlessBusy(ctx, fetching, peer, walk),
     fetchFrom: (peer, ids) => fetchFrom(ctx, fetching, peer, ids),
@@ -108,7 +112,7 @@ export type Fetched = "some" | "nothing" | "idle" | "noReply";
 async function fetchFrom(ctx: Context, fetching: Fetching, peer: ReplicaId, ids: readonly InstanceId[]): Promise<Fetched> {
   let fetched: Fetched = "idle";
   for (let left = ids; !ctx.stop.signal.aborted; ) {
-    left = left.filter((id) => !isCommittedHere(ctx, id) && !lacks(fetching, peer, id) && !isBeingFetched(ctx, fetching, id, peer));
+    left = left.filter((id) => isWanted(ctx, fetching, peer, id));
     const next = left.slice(0, Math.min(ctx.limits.pageEntriesMax, fetching.counts.get(peer) ?? FIRST_COUNT));
     if (next.length === 0) return fetched;
     // Reserve the instances before reading the store, and until the page is committed, so that no other peer is sent the same request.
@@ -128,6 +132,11 @@ async function fetchFrom(ctx: Context, fetching: Fetching, peer: ReplicaId, ids:
     if (2 * newlyCommitted < page.length) left = rotated(left, Math.floor(ctx.random.next() * left.length));
   }
   return fetched;
+}
+
+/** Whether to request the instance from this peer now. */
+function isWanted(ctx: Context, fetching: Fetching, peer: ReplicaId, id: InstanceId): boolean {
+  return !isCommittedHere(ctx, id) && !lacks(fetching, peer, id) && !isBeingFetched(ctx, fetching, id, peer);
 }
 
 function rotated<T>(list: readonly T[], by: number): readonly T[] {
@@ -151,7 +160,8 @@ function isBeingFetched(ctx: Context, fetching: Fetching, id: InstanceId, to: Re
   const now = ctx.clock.monotonicMs();
   for (const [peer, page] of fetching.from) {
     if (peer === to || page === null || !page.ids.has(id) || !hasExecuted(ctx, peer, id) || lacks(fetching, peer, id)) continue;
-    const timeoutMs = respondedSince(ctx, peer, page.sinceMs) ? ctx.limits.peerTimeoutMs : ctx.limits.pageHedgeMs;
+    const lateMs = suspected(ctx, peer) ? 0 : 2 * (fetching.tookMs.get(peer) ?? 0);
+    const timeoutMs = respondedSince(ctx, peer, page.sinceMs) ? Math.max(ctx.limits.peerTimeoutMs, lateMs) : ctx.limits.pageHedgeMs;
     if (now - page.sinceMs < timeoutMs) return true;
   }
   return false;
@@ -167,12 +177,17 @@ async function requestPage(
   const sinceMs = ctx.clock.monotonicMs();
   // Only these can count as lacking: what the peer has not executed yet, it may still get.
   const executed = new Set(requested.filter((id) => hasExecuted(ctx, peer, id)));
-  const timeoutMs = fetching.pageMs.get(peer) ?? ctx.limits.pageTimeoutMs;
+  const idleTimeoutMs = fetching.pageMs.get(peer) ?? ctx.limits.pageTimeoutMs;
   let count = Math.ceil(requested.length / 4);
   try {
     const request = { kind: "downloadInstances", ranges: rangesOf(requested) } as const;
-    const response = await ctx.peers.request(peer, request, { timeoutMs, signal: ctx.stop.signal });
+    const response = await ctx.peers.request(peer, request, {
+      timeoutMs: ctx.limits.transferTimeoutMs,
+      idleTimeoutMs,
+      signal: ctx.stop.signal,
+    });
     if (!ctx.health.recordReply(peer, response, null) || response.reply.kind !== "instances") return null;
+    fetching.tookMs.set(peer, ctx.clock.monotonicMs() - sinceMs);
     const page = response.reply.instances;
     const found = new Set(page.map(({ id }) => id));
     const seen = seenIn(requested, page);
@@ -183,6 +198,7 @@ async function requestPage(
     return page;
   } catch (error) {
     ctx.fatal(error);
+    fetching.tookMs.delete(peer);
     return null;
   } finally {
     const nextMs = 2 * (ctx.clock.monotonicMs() - sinceMs);
@@ -209,7 +225,7 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
     const batch = ordered.splice(0, touched.length);
     const ids = batch.map(({ id }) => id);
     const transaction = ctx.store.transact((tx) => {
-      tx.need(() => touched.flat());
+      tx.need(() => [...touched.flat(), ...batch.flatMap(({ deps }) => floorTops(ctx, deps.floor))]);
       let written = 0;
       for (const instance of batch) {
         const { writes } = stepAcceptor(tx, { kind: "commit", ...instance }, ctx.limits);

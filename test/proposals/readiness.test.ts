@@ -91,7 +91,7 @@ for (const absence of ["a process pause", "a suspend"])
       await write(cluster, 3);
       resume();
       if (first === "a stale reply") await virtualClock.sleep(0);
-      assert.match(problemsOf(cluster), /does not know yet what it missed/);
+      assert.match(problemsOf(cluster), /yet to execute what it may have missed/);
       assert.equal(await valueWhenReady(cluster), "3");
     });
 

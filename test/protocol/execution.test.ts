@@ -291,3 +291,16 @@ describe("executeComponents", () => {
     assert.throws(() => executeComponents(view(), [[a]], limits), { name: "InvariantViolation" });
   });
 });
+
+test("52a: an instance waits for the top of a distant floor only if a peer has executed that", () => {
+  const [top, missing] = [id(2, 500), id(3, 400)];
+  const root = instance(a, { floor: [[2, 500]] });
+  const blockers = (writes: readonly Write[], isExecutedByPeer: boolean) => {
+    const waitsFor = (waiting: InstanceId) => (waiting === top ? missing : undefined);
+    return planExecution(view(root, ...writes), a, { ...all, waitsFor, isExecutedByPeer: () => isExecutedByPeer }).on;
+  };
+  assert.deepEqual(blockers([], true), [top]);
+  assert.deepEqual(blockers([instance(top, { deps: [missing] })], true), [missing]);
+  assert.equal(blockers([], false)[0], b);
+  assert.equal(blockers([instance(top, { executed: true })], true)[0], b);
+});

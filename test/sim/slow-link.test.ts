@@ -1,4 +1,4 @@
-/** A datacenter joins over a slow link, in virtual time and with the default limits (RECONFIGURE 3). */
+/** A datacenter joins or returns over a slow link, in virtual time and with the default limits (RECONFIGURE 3, PROPOSAL 70). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedLimits } from "../../protocol/limits.ts";
@@ -37,4 +37,27 @@ test("a snapshot of the largest values and changes arrives at 1 Mbit/s, and no p
   assert.deepEqual(await runUntil(world, story()), { isComplete: true, missing: [] });
   assert.equal(world.violation, null);
   assert.deepEqual(pages, [...new Set(pages)]);
+});
+
+test("a missed instance of 3 MiB is fetched at 1 Mbit/s", async () => {
+  const world = createWorld("slow catch-up");
+  const watch = { onRequest() {}, onReply() {}, datacenterOpened() {} };
+  const cluster = createCluster(world, { replicas: 3, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch });
+  const story = async () => {
+    assert.ok(await cluster.form());
+    const [first, , third] = cluster.datacenters;
+    for (const driver of cluster.drivers) driver.stopped = true;
+    await pause(world, 1_000);
+    running(third)[0].kill("an outage");
+    const commands = [..."abc"].map((key) => ({ kind: "set", key, value: new Uint8Array(fixedLimits.valueBytesMax) }));
+    await running(first)[0].replica.propose({ commands, idempotencyKey: null, timeoutMs: 10_000 });
+    // Wait until the Commit is no longer retried.
+    await pause(world, 20_000);
+    cluster.network.limitBandwidth(third, BYTES_PER_MS);
+    cluster.boot(third);
+    // Both peers may send it.
+    await pause(world, 60_000);
+    return third.disk.records.has("v:c");
+  };
+  assert.equal(await runUntil(world, story()), true);
 });
