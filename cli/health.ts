@@ -11,6 +11,7 @@ import {
   type OwnView,
   reportedFields,
   withLeavingVoters,
+  withOutlook,
 } from "../health/member.ts";
 import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
@@ -55,7 +56,7 @@ export async function healthOfAll(
       reported: reported.find(({ id }) => id === member.id),
     }),
   );
-  return { cluster, members: withLeavingVoters(members, cluster, reported) };
+  return { cluster, members: withOutlook(withLeavingVoters(members, cluster, reported), reported) };
 }
 
 function healthOf(

@@ -3,7 +3,7 @@ import type { ClusterResponse, Member, Reconfiguration } from "../epoxy-client/s
 import { checkNameOf, clusterFindings } from "./checks.ts";
 import { type Condition, conditionOf } from "./condition.ts";
 import { type Finding, finding, warningsAsProblems } from "./finding.ts";
-import { type Health, type OwnView, reportedFields, withLeavingVoters } from "./member.ts";
+import { type Health, type OwnView, reportedFields, withLeavingVoters, withOutlook } from "./member.ts";
 import { STALLED_AFTER_MS } from "./stalls.ts";
 import { type Summary, summarize } from "./summary.ts";
 
@@ -42,7 +42,7 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
   const cluster = { ...overview.cluster, reconfiguration: change as Reconfiguration | null };
   const reportOf = (wanted: number | null) => datacenters.find(({ id }) => id === wanted);
   const reported = cluster.replicas.map((member) => healthOf(member, reportOf(member.id), reportOf(cluster.replica.id)));
-  const members = withLeavingVoters(reported, cluster, datacenters);
+  const members = withOutlook(withLeavingVoters(reported, cluster, datacenters), datacenters);
   const summary = summarize(members, "by opening its console");
   // Older builds do not report their clock, and this server is the reference.
   const unmeasured = members.filter(({ clockAheadMs }) => clockAheadMs === null).map((member) => `${checkNameOf(member)} clock`);

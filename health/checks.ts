@@ -3,6 +3,7 @@ import type { ClusterResponse } from "../epoxy-client/src/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
+import { checkLag, checkLogBound, checkPurging, checkSpace } from "./growth-checks.ts";
 import { type Advisory, type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
 
 /** Whether to report what the servers know of these services, because they are not checked directly. */
@@ -21,9 +22,12 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
     ...certificates,
     ...members.flatMap(checkSettings),
     ...members.flatMap(checkAdvisories),
+    ...members.flatMap((each) => [...checkLag(checkNameOf(each), each), ...checkSpace(checkNameOf(each), each)]),
     ...checkVersions(members),
     checkFormat(cluster, members),
+    ...checkLogBound(cluster, members),
     ...checkTombstones(cluster),
+    ...checkPurging(cluster, members),
     finding(
       "epochs",
       epochs.size <= 1,

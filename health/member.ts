@@ -1,5 +1,7 @@
 /** The health of one datacenter. "Here" is the machine of the command, or for the console the server that it came from. */
 import type { ClusterResponse, Member } from "../epoxy-client/src/types.ts";
+import { type Lag, lagOf } from "./lag.ts";
+import { type Space, type SpaceReport, spaceOf } from "./space.ts";
 import { type Progress, type Stall, stallsOf } from "./stalls.ts";
 
 export type Database = NonNullable<ClusterResponse["store"]>;
@@ -51,22 +53,32 @@ export type Health = {
   /** Problems of its store that leave it ready, such as missing Redis permissions or a long-held snapshot, each as "what: remedy". */
   readonly warnings?: readonly string[];
   readonly advisories?: readonly Advisory[];
+  /** Absent unless it is known to lag. */
+  readonly lag?: Lag;
+  /** Absent if it does not report the size of its store. */
+  readonly space?: Space;
 };
 
 /** A datacenter's own report. Older builds omit some fields. */
-export type OwnView = Progress & {
-  readonly build?: string;
-  readonly store?: Database;
-  readonly settingsProblems?: readonly string[];
-  readonly advisories?: readonly Advisory[];
-  readonly processes?: readonly { readonly format: number }[];
-  readonly hasWorker?: boolean | null;
-  readonly status?: string;
-  readonly epoch?: number;
-  readonly problems?: readonly string[];
-  readonly voters?: readonly number[];
-  readonly peers?: readonly { readonly id: number; readonly reachable: boolean; readonly roundTripMs?: number | null }[];
-};
+export type OwnView = Progress &
+  SpaceReport & {
+    readonly build?: string;
+    readonly store?: Database;
+    readonly settingsProblems?: readonly string[];
+    readonly advisories?: readonly Advisory[];
+    readonly processes?: readonly { readonly format: number }[];
+    readonly hasWorker?: boolean | null;
+    readonly status?: string;
+    readonly epoch?: number;
+    readonly problems?: readonly string[];
+    readonly voters?: readonly number[];
+    readonly peers?: readonly {
+      readonly id: number;
+      readonly reachable: boolean;
+      readonly roundTripMs?: number | null;
+      readonly lag?: number;
+    }[];
+  };
 export type MemberReport = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
 
 type ReportedField =
@@ -96,6 +108,15 @@ export function reportedFields(
     ...(advisories.length === 0 ? {} : { advisories }),
     stalls: stallsOf(reported?.own ?? {}),
   };
+}
+
+/** Adds each member's lag and the space in its store. */
+export function withOutlook(members: readonly Health[], reports: readonly MemberReport[]): Health[] {
+  return members.map((member) => {
+    const lag = lagOf(member.id, reports);
+    const space = spaceOf(reports.find(({ id }) => id === member.id)?.own ?? {});
+    return { ...member, ...(lag === null ? {} : { lag }), ...(space === null ? {} : { space }) };
+  });
 }
 
 /** Marks the leaving members that still vote. */

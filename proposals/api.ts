@@ -71,6 +71,8 @@ export type PeerHealth = {
   readonly epoch: number;
   readonly status: ReplicaStatus | null;
   readonly lag: number;
+  /** Whether the global floor has passed its last known position, so that it needs a snapshot. */
+  readonly isLeftBehind: boolean;
   /** By how much its wall clock is certainly ahead of this one, or behind if negative. Null without a recent response. */
   readonly clockAheadMs: number | null;
 };
@@ -120,6 +122,8 @@ export type ReplicaReport = {
   readonly warnings?: readonly string[];
   /** Why its store cannot hold leases; null if it can. */
   readonly leaseProblem?: string | null;
+  /** The number of instances in the executed prefix. */
+  readonly executed: number;
   /** Instances with a record that are not executed here. */
   readonly openInstances: number;
   /** How long the oldest undecided instance has been known to this process; 0 without any. */

@@ -3,7 +3,7 @@
 import { isForming, isVoter } from "../protocol/chain.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { purgesTombstones } from "../protocol/format.ts";
-import { frontierSlot } from "../protocol/frontier.ts";
+import { frontierSlot, frontierWithin } from "../protocol/frontier.ts";
 import { instanceName, ownerOf, slotOf } from "../protocol/ids.ts";
 import { fixedLimits } from "../protocol/limits.ts";
 import { restoresOf } from "../protocol/members.ts";
@@ -182,6 +182,9 @@ function report(parts: Parts): ReplicaReport {
         epoch: peer?.epoch ?? 0,
         status: peer?.status ?? null,
         lag: lagOf(ctx, id),
+        // Within one epoch, the floor can only seem to have passed it, if another process has had a later sync.
+        isLeftBehind:
+          peer?.sync != null && peer.epoch < (replica?.epoch ?? 0) && !frontierWithin(ctx.progress.globalFloor, peer.sync.executed),
         clockAheadMs: parts.syncer.clockAheadMs(id),
       };
     }),
@@ -189,6 +192,7 @@ function report(parts: Parts): ReplicaReport {
     problems,
     warnings: ctx.permissions?.warnings() ?? [],
     leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
+    executed: ctx.progress.executed.reduce((sum, [, slot]) => sum + slot, 0),
     openInstances: open.count,
     oldestUndecidedMs: open.oldestUndecidedMs,
     unexecuted: ctx.unexecuted.oldest(),

@@ -4,31 +4,47 @@ import { readLastBackupMs } from "./backup/last-backup.ts";
 import { systemClock } from "./clock.ts";
 import type { Components } from "./components.ts";
 import { countWorkers } from "./console/has-worker.ts";
+import type { AppDeps } from "./http/app-deps.ts";
+import { startContentsSampler } from "./store/contents.ts";
 import { startSampler } from "./store/sampler.ts";
 import { addIdentityGauges } from "./telemetry/identity-gauges.ts";
 import { addWorkerGauges } from "./telemetry/metrics.ts";
+import { addOutlookGauges } from "./telemetry/outlook.ts";
+import { trackReplication } from "./telemetry/replication.ts";
 import { addServerGauges } from "./telemetry/server-gauges.ts";
 
-/** Measures the store until `signal` is aborted. @returns the callback by which the API reports its watchers */
-export function exportServerMetrics(components: Components, signal: AbortSignal): (watchers: number) => void {
+/** Measures the store until `signal` is aborted. @returns what the API reports to the metrics, and reads from them */
+export function exportServerMetrics(components: Components, signal: AbortSignal): Pick<AppDeps, "onWatchers" | "outlook"> {
   const { settings, limits, replica, store, safetyCheck, metrics, log } = components;
   const deps = { clock: systemClock, log, signal };
-  const { usage, countKeys } = store;
+  const { countKeys } = store;
+  const usage = startSampler(deps, { what: "the size of the store", isScan: false, measure: store.usage });
   let watchers = 0;
   exportIdentity(components, "server");
   addServerGauges(metrics.registry, {
     limits,
     report: () => replica.report(),
     storeTakesWrites: () => store.reachable() && safetyCheck.full() === null,
-    usage: startSampler(deps, { what: "the size of the store", isScan: false, measure: usage }),
+    usage,
     keys: countKeys === undefined ? () => null : startSampler(deps, { what: "the number of keys", isScan: true, measure: countKeys }),
     capacityBytes: settings.storeCapacity,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
     lastBackupMs: startSampler(deps, { what: "the time of the last backup", isScan: false, measure: () => readLastBackupMs(store) }),
   });
-  return (count) => {
-    watchers = count;
+  const contents = startContentsSampler(deps, {
+    store,
+    usedBytes: () => usage()?.usedBytes ?? null,
+    tombstoneBytes: () => replica.report().deletedKeys?.bytes ?? null,
+  });
+  const replication = trackReplication({ ...deps, store, report: () => replica.report() });
+  const outlook = () => ({ contents: contents(), replication: replication() });
+  addOutlookGauges(metrics.registry, outlook);
+  return {
+    outlook,
+    onWatchers(count) {
+      watchers = count;
+    },
   };
 }
 

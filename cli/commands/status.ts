@@ -1,7 +1,9 @@
 import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
 import { conditionOf } from "../../health/condition.ts";
 import { coordinatorName, describeChange } from "../../health/describe-change.ts";
+import { describeLag } from "../../health/lag.ts";
 import { type Health, namesByStore, reachesQuorum, WORKER_REMEDY } from "../../health/member.ts";
+import { describeRetainedLog, describeSpace } from "../../health/space.ts";
 import { summarize } from "../../health/summary.ts";
 import { withClient } from "../context.ts";
 import { exit } from "../exit.ts";
@@ -43,13 +45,15 @@ export const status = withClient<{ readonly check?: boolean }>(async (context) =
 function printDetails(cluster: ClusterResponse, members: readonly Health[]): void {
   const rows = members.map((member) => (io().stdout.isTTY ? terminalRow(member, members) : pipedRow(member)));
   line(table(["id", "name", "role", "health", "epoch", "latency", "api"], rows));
+  for (const { name, space } of members) if (space !== undefined) note(`store of ${name}: ${describeSpace(space)}`);
   for (const member of members) {
-    const { name, problems, stalls, warnings = [], settingsProblems = [] } = member;
+    const { name, problems, stalls, lag, space, warnings = [], settingsProblems = [] } = member;
     // A learner is never ready, and that is not a problem.
     const faults = conditionOf(member, members) === "ready" ? [] : problems;
     if (member.hasWorker === false) note(`${name}: it has no worker: ${WORKER_REMEDY}`);
     for (const text of [...faults, ...stalls.map(({ found }) => found), ...warnings, ...settingsProblems]) note(`${name}: ${text}`);
     printAdvisories(member);
+    for (const text of [space && describeRetainedLog(space), lag && describeLag(lag)]) if (text != null) note(`${name}: ${text}`);
   }
   const stores = namesByStore(members);
   // Redis is the default, so a cluster that uses nothing else needs no line.

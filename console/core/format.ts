@@ -1,19 +1,8 @@
 /** Numbers and times as the console shows them. */
 
-export function formatCount(count: number): string {
-  return count.toLocaleString("en-US", { maximumFractionDigits: count < 10 ? 1 : 0 });
-}
+import { formatBytes, formatCount, plural } from "../../health/format.ts";
 
-/** "1 key", "2 keys" */
-export function plural(count: number, noun: string): string {
-  return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
-}
-
-export function formatBytes(bytes: number): string {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), units.length - 1);
-  return `${formatCount(bytes / 1024 ** power)} ${units[power]}`;
-}
+export { formatBytes, formatCount, plural };
 
 export function formatDuration(ms: number): string {
   if (ms < 1_000) return `${formatCount(ms)} ms`;

@@ -49,8 +49,16 @@ groups:
         labels: { severity: page }
         annotations: { summary: "datacenter {{ or $labels.datacenter $labels.peer }} has been unreachable for 5 minutes" }
       - alert: EpoxyLogGrows
-        expr: max by (job, cluster, datacenter, peer) (epoxy_peer_lag_instances * on (job, instance, peer) group_left (cluster, datacenter) instance_peer:epoxy_names) > 1000000
-        for: 10m
+        # Fires for the members that lag most, at half of the bound. Below format 9 it uses the bound that an upgrade would set. An older
+        # release reports no bytes, so its instances are counted.
+        expr: >-
+          max by (job, cluster, datacenter, peer) ((
+            (epoxy_peer_lag_instances > on (job, instance) group_left () max by (job, instance) (epoxy_peer_lag_instances) / 2
+              and on (job, instance) epoxy_log_retained_bytes
+                > (epoxy_log_bound_bytes or epoxy_store_capacity_bytes / 4 or 0 * epoxy_log_retained_bytes + 4 * 2 ^ 30) / 2)
+            or (epoxy_peer_lag_instances > 100000 unless on (instance) (epoxy_log_retained_bytes or epoxy_temporal_reachable))
+          ) * on (job, instance, peer) group_left (cluster, datacenter) instance_peer:epoxy_names)
+        for: 2m
         labels: { severity: ticket }
         annotations:
           {
@@ -164,6 +172,20 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations: { summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity" }
+      - alert: EpoxyStoreFullSoon
+        # A bounded log stops growing by itself, so its growth is not extrapolated.
+        expr: >-
+          max by (job, cluster, datacenter) ((
+            epoxy_store_used_bytes / epoxy_store_capacity_bytes > 0.5
+            and predict_linear(epoxy_store_used_bytes[15m], 3600) > epoxy_store_capacity_bytes
+            unless max_over_time(epoxy_log_retained_bytes[20m]) > epoxy_log_bound_bytes / 10
+          ) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names)
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          {
+            summary: "the store of {{ $labels.datacenter }} is at {{ $value | humanizePercentage }} of its capacity, and will be full within an hour at this rate",
+          }
       - alert: EpoxyStoreAlmostFull
         expr: max by (job, cluster, datacenter) (epoxy_store_used_bytes / epoxy_store_capacity_bytes * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names) > 0.95
         for: 1m

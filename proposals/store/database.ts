@@ -49,6 +49,9 @@ export type StoreUsage = {
   readonly aof?: { readonly bytes: number; readonly rewriteFailures: number };
 };
 
+/** Estimated parts of `usedBytes`. `overhead` holds no data: the buffers of Redis, or the bookkeeping tables in PostgreSQL. */
+export type SampledContents = Readonly<Record<"log" | "changeStream" | "idempotency" | "overhead", number>>;
+
 export type DatabaseStore = TransactionalStore & {
   reachable(): boolean;
   /** Why the database cannot be used, as text that follows its name or "NAME at URL". */
@@ -65,6 +68,8 @@ export type DatabaseStore = TransactionalStore & {
   oldestSnapshotAge?(): number;
   /** Its cost does not depend on the number of keys. @throws Error if the database is unreachable or refuses the query */
   usage(): Promise<StoreUsage>;
+  /** Reads a sample of the records, and writes nothing. @throws as `usage` */
+  sampleContents(): Promise<SampledContents>;
   /** PostgreSQL only: counts the keys that are not deleted, by a scan on the connection for scans. @throws EpoxyError notReady */
   countKeys?(): Promise<number>;
 };

@@ -16,6 +16,7 @@ import { QUERY_PATH } from "../peers/paths.ts";
 import type { PeerQuery } from "../peers/queries.ts";
 import { singleFlight } from "../single-flight.ts";
 import type { Figures } from "../telemetry/figures.ts";
+import type { Outlook } from "../telemetry/outlook.ts";
 
 /** The paths that can be queried: the `OwnView`, and an instance by name. */
 export const OWN_PATH = "/console/own";
@@ -49,8 +50,8 @@ export type Candidate = {
   readonly problems: readonly string[];
 };
 
-/** One datacenter as its own server sees it. */
-export type OwnView = {
+/** One datacenter as its own server sees it. Older builds omit the outlook. */
+export type OwnView = Partial<Outlook> & {
   readonly clusterId: string | null;
   readonly id: number | null;
   readonly build: string;

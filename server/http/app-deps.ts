@@ -12,6 +12,7 @@ import type { Origins } from "../access/origins.ts";
 import type { Secret } from "../access/secret.ts";
 import type { ApiToken, Scope } from "../access/tokens.ts";
 import type { Figures } from "../telemetry/figures.ts";
+import type { Outlook } from "../telemetry/outlook.ts";
 import type { Cost } from "./admission.ts";
 
 /** A change of the members, as the coordinator's workflow reports it. */
@@ -55,6 +56,7 @@ export type AppDeps = {
   readonly metrics: { readonly contentType: string; metrics(): Promise<string> };
   /** Cumulative values of the same metrics, for the console. */
   readonly figures: () => Promise<Figures>;
+  readonly outlook?: () => Outlook;
   /** Called with the number of open watch streams whenever it changes. */
   readonly onWatchers?: (count: number) => void;
   /** Without any, the API is open to every client. settings.ts allows that on the loopback, or with --insecure. */

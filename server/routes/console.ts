@@ -120,6 +120,7 @@ export async function ownView(
     openInstances: report.openInstances,
     atMs,
     figures,
+    ...deps.outlook?.(),
     stuck: replica
       .stuck(STUCK_AFTER_MS)
       .slice(0, STUCK_MAX)

@@ -46,7 +46,15 @@ async function serve(t: TestContext, datacenters: readonly Datacenter[], more: o
       : { id, own: { status, epoch: 4, problems, peers, voters, ...own }, error: null };
   });
   const replicas: object[] = [];
-  const cluster = { clusterId: "c", name: "c", epoch: 4, coordinator: 1, replica: { id: 1, status: "active" }, reconfiguration: settled };
+  const cluster = {
+    clusterId: "c",
+    name: "c",
+    epoch: 4,
+    format: 9,
+    coordinator: 1,
+    replica: { id: 1, status: "active" },
+    reconfiguration: settled,
+  };
   const urls: string[] = [];
   for (const { id, listed = "active", status, problems: reasons, warnings, store, isDown, apiIsDown } of all) {
     const stub = await startStub(({ url }) => {
@@ -249,3 +257,53 @@ test("status and doctor print advisories, and only doctor --strict fails for the
   assert.ok(JSON.parse((await run("doctor", "--json")).stdout).findings.every(({ ok }) => ok));
   assert.equal((await run("doctor", "--strict")).code, 1);
 });
+
+const MiB = 2 ** 20;
+const using = (usedMiB: number, more: object = {}): Datacenter => ({
+  own: { figures: { usage: { usedBytes: usedMiB * MiB, capacityBytes: 1_024 * MiB } }, ...more },
+});
+
+test("status and doctor show an absent member's lag, the time left and what fills the stores, also beside an older server", async (t) => {
+  const lagging = [{ id: 3, state: "away", instances: 90_000, executedPerSecond: null, doneShare: null, secondsLeft: null }];
+  const log = { retainedBytes: 64 * MiB, boundBytes: 256 * MiB, bytesPerSecond: 71_000, secondsLeft: 2_835 };
+  const contents = { values: 40 * MiB, tombstones: MiB, log: 66 * MiB, changeStream: 90 * MiB, idempotency: 101 * MiB, overhead: 2 * MiB };
+  const run = await serve(t, [using(300, { contents, replication: { lagging, log, records: 9, snapshot: null } }), using(310), down]);
+  const [status, doctor] = [await run("status"), await run("doctor")];
+  for (const text of [
+    "300 MiB of 1 GiB used (estimated: values 40 MiB, tombstones 1 MiB, log 66 MiB, change stream 90 MiB, idempotency records 101 MiB, overhead 2 MiB)",
+    "310 MiB of 1 GiB used",
+    "keeps about 64 MiB of log for lagging members, with a bound of 256 MiB",
+    "90,000 instances behind; the log reaches its bound in about 47 min",
+  ])
+    for (const output of [status.stderr, doctor.stdout]) assert.ok(output.includes(`${text}\n`), output);
+  assert.match(status.stdout, /^(?:(?:[^\t\n]+\t){6}http\S+\n){3}$/);
+  assert.deepEqual(doctor.stdout.match(/^(BAD|warn)\t[^\t]*/gm), ["BAD\tdatacenter 3 (dc-3)"]);
+  const { replicas } = JSON.parse((await run("status", "--json")).stdout);
+  assert.deepEqual([replicas[0].space.contents, replicas[0].lag, replicas[2].lag.secondsToBound], [contents, undefined, 2_835]);
+});
+
+test("with older servers, status shows an absent member's lag, and not that of a member that trails by a heartbeat", async (t) => {
+  const peers = [
+    { id: 2, reachable: true, lag: 50 },
+    { id: 3, reachable: false, lag: 700 },
+  ];
+  const { stderr } = await (await serve(t, [{ own: { peers } }, up, down]))("status");
+  assert.deepEqual(stderr.match(/.*behind.*/g), ["dc-3: 700 instances behind"]);
+});
+
+const many = { count: 100_000, bytes: 15e6 };
+for (const [what, datacenters, cluster, warnings] of [
+  ["an unbounded log", [up, up], { format: 8 }, ["log"]],
+  ["the log of a server that predates formats", [up, up], { format: undefined }, ["log"]],
+  ["the log of a single datacenter", [up], { format: 8 }, []],
+  ["many tombstones", [up], { deletedKeys: many }, ["purging"]],
+  ["large tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 60 * MiB } }, ["purging"]],
+  ["few tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 4 * MiB } }, []],
+  ["tombstones that are purged", [up], { deletedKeys: many, forgetsDeletedKeys: true }, []],
+  ["a filling store", [using(900)], {}, ["datacenter 1 (dc-1) space"]],
+] as const)
+  test(`doctor ${warnings.length > 0 ? "warns" : "does not warn"} of ${what}, and the exit codes stay 0`, async (t) => {
+    const run = await serve(t, datacenters, cluster);
+    const { code, stdout } = await run("doctor");
+    assert.deepEqual([code, (await run("status", "--check")).code, stdout.match(/(?<=^warn\t)[^\t]*/gm) ?? []], [0, 0, warnings]);
+  });

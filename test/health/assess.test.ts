@@ -18,7 +18,10 @@ function assessed(changes: Record<number, object | null> = {}) {
     const reconfiguration = id === 1 ? settled : null;
     return { id, own: { build: "1", status: "active", epoch: 3, problems: [], peers, reconfiguration, ...changes[id] }, error: null };
   });
-  return assess({ cluster: { clusterId: "c", epoch: 3, coordinator: 1, replica: { id: 1, status: "active" }, replicas }, datacenters });
+  return assess({
+    cluster: { clusterId: "c", epoch: 3, format: 9, coordinator: 1, replica: { id: 1, status: "active" }, replicas },
+    datacenters,
+  });
 }
 const problemsOf = (changes) => assessed(changes).problems.map(({ check, found }) => `${check}: ${found}`);
 

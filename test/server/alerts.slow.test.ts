@@ -34,6 +34,15 @@ function inThree(all: Series, values: Record<string, string>): void {
   for (const instance of ["server-3", "worker-3"]) set(all, instance, values);
 }
 
+/** Server 1 keeps this much log for datacenter 3. Datacenter 2 trails by a heartbeat. */
+function retains(all: Series, bytes: number, more: Record<string, string> = {}): void {
+  const lags = { 'epoxy_peer_lag_instances{peer="2"}': stays(50), 'epoxy_peer_lag_instances{peer="3"}': stays(2_000) };
+  set(all, "server-1", { ...lags, epoxy_log_retained_bytes: stays(bytes), ...more });
+}
+const bounded = { epoxy_log_bound_bytes: stays(200) };
+/** 66% of the capacity at the evaluation, and full 43 minutes later. */
+const fillsFast = { epoxy_store_used_bytes: `500+2x${MINUTES * 4}` };
+
 const noPeers = { 'epoxy_peer_reachable{peer="1"}': stays(0), 'epoxy_peer_reachable{peer="2"}': stays(0) };
 /** What happens, and each alert with the instance, peer id or datacenter that it is about. */
 type State = { readonly name: string; readonly change: (all: Series) => void; readonly alerts: readonly string[] };
@@ -70,12 +79,13 @@ const states: readonly State[] = [
   },
   { name: "a datacenter is unreachable", change: unheard, alerts: ["EpoxyDatacenterAway 3"] },
   {
-    name: "a member is far behind",
+    name: "a member is far behind servers that do not report the size of their log",
     change: (all) => {
-      for (const one of ["server-1", "worker-1", "server-2"]) set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(2_000_000) });
+      for (const one of ["server-1", "worker-1", "server-2"]) set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(200_000) });
     },
     alerts: ["EpoxyLogGrows 3"],
   },
+  { name: "an unbounded log has 3 GB", change: (all) => retains(all, 3e9), alerts: ["EpoxyLogGrows 3"] },
   {
     name: "an instance is not decided",
     change: (all) => {
@@ -181,6 +191,26 @@ const namedStates: readonly State[] = [
     change: (all) => set(all, "server-1", { epoxy_store_used_bytes: stays(850) }),
     alerts: ["EpoxyStoreFilling paris"],
   },
+  {
+    name: "many small instances leave the log far below its bound",
+    change: (all) => {
+      retains(all, 90, bounded);
+      for (const one of ["server-1", "worker-1"]) set(all, one, { 'epoxy_peer_lag_instances{peer="3"}': stays(2_000_000) });
+    },
+    alerts: [],
+  },
+  {
+    name: "few large instances take half of the log's bound",
+    change: (all) => retains(all, 110, { ...bounded, ...fillsFast }),
+    alerts: ["EpoxyLogGrows 3"],
+  },
+  {
+    name: "an unbounded log fills a store",
+    change: (all) => retains(all, 130, fillsFast),
+    alerts: ["EpoxyLogGrows 3", "EpoxyStoreFullSoon paris"],
+  },
+  { name: "data fills a store fast", change: (all) => retains(all, 1, { ...bounded, ...fillsFast }), alerts: ["EpoxyStoreFullSoon paris"] },
+  { name: "a store grows slowly", change: (all) => set(all, "server-1", { epoxy_store_used_bytes: `600+1x${MINUTES * 4}` }), alerts: [] },
   {
     name: "a store is almost full",
     change: (all) => set(all, "server-1", { epoxy_store_used_bytes: stays(960) }),

@@ -117,6 +117,18 @@ test("clock skew and the append-only file are shown by datacenter", options, () 
   );
 });
 
+test("the retained log, and the progress and the time left of a snapshot, are shown by datacenter", options, () => {
+  const all = healthy();
+  set(all, "server-1", { epoxy_store_records: stays(1_000), epoxy_log_retained_bytes: stays(70) });
+  set(all, "server-3", { epoxy_store_records: stays(250), epoxy_snapshot_records_per_second: stays(50) });
+  check(
+    all,
+    shows("Log kept for lagging members", { paris: 70 }),
+    shows("Snapshot and catch-up progress", { osaka: 0.25 }, { datacenter: "osaka" }),
+    shows("Time left (estimated)", { osaka: 15 }),
+  );
+});
+
 test("every query is valid, selects by cluster, and has no address or id in its labels or legend", options, () => {
   for (const { expr, legendFormat } of dashboardQueries) {
     assert.match(expr, /cluster="\$cluster"/);

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { defaultLimits } from "../../protocol/limits.ts";
 import { addIdentityGauges } from "../../server/telemetry/identity-gauges.ts";
 import { addStoreGauges, addWorkerGauges, createMetrics, METRICS } from "../../server/telemetry/metrics.ts";
+import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
 import { addServerGauges } from "../../server/telemetry/server-gauges.ts";
 import { dashboardQueries } from "./dashboard.ts";
 import { fakeReport } from "./fake-replica.ts";
@@ -30,6 +31,7 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
     watchers: () => 0,
     lastBackupMs: nothing,
   });
+  addOutlookGauges(registry, () => ({ contents: null, replication: null }));
   return (await registry.getMetricsAsJSON())
     .filter(({ name }) => name.startsWith("epoxy_"))
     .map(({ name, type, help }) => {

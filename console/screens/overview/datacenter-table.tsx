@@ -45,8 +45,9 @@ function Row({ member, state, latest }: Omit<Props, "members"> & { readonly memb
   const here = state.cluster.replica.id;
   const figures = ownOf(member.id)?.figures;
   const rates = latest?.rates[member.id];
-  // The lag of an unreachable datacenter is stale, since the others keep executing.
-  const lag = member.id === here ? 0 : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
+  // Under load, a member that does not count as lagging still trails by a heartbeat.
+  const trails = member.id === here ? 0 : ownOf(here)?.peers.find(({ id, reachable }) => id === member.id && reachable)?.lag;
+  const lag = member.lag === undefined ? trails : member.lag.instances;
   const shown = (value: number | null | undefined, format = formatCount) => (value == null ? "–" : format(value));
   const cells = [
     shown(rates?.writes),

@@ -9,6 +9,7 @@ import { useTraffic } from "../../core/use-traffic.ts";
 import { Clause, Sentence, verdictOf } from "../../ui/health.tsx";
 import { Card, Empty, PageHeader } from "../../ui/layout.tsx";
 import { DatacenterTable } from "./datacenter-table.tsx";
+import { ContentsCard, LagCard } from "./outlook-cards.tsx";
 import { Topology } from "./topology.tsx";
 import { LatencyChart, TrafficChart } from "./traffic-charts.tsx";
 
@@ -33,6 +34,7 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
       {members.length > 0 && (
         <>
           {health.problems.length > 0 && <Problems health={health} />}
+          <LagCard members={members} />
           <div class="overview-panels">
             <Card title="Round trips" actions={<a href={hrefOf("diagnostics", { tab: "network" })}>Matrix</a>}>
               <Topology members={members} state={data} />
@@ -41,6 +43,7 @@ export function OverviewScreen({ route }: { readonly route: Route }): JSX.Elemen
             <LatencyChart samples={samples} members={members} route={route} />
           </div>
           <DatacenterTable members={members} state={data} latest={samples.at(-1)} />
+          <ContentsCard members={members} />
         </>
       )}
     </>

@@ -8,6 +8,7 @@ import { createChecksumCodec } from "../record-codec.ts";
 import { createStore } from "../transaction.ts";
 import { checkWarnings, findOldestSnapshot, readHead } from "./checks.ts";
 import { type BatchWriter, createBatchWriter } from "./commit.ts";
+import { sampleContents } from "./contents.ts";
 import { type Link, openLink } from "./link.ts";
 import { createLiveIndexBuilder } from "./live-index.ts";
 import { backendReads, headReads, tombstoneIndex } from "./reads.ts";
@@ -61,6 +62,7 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
       }),
     oldestSnapshotAge: () => snapshotAge,
     usage: () => link.use(({ query, dialect }) => readUsage(query, dialect)),
+    sampleContents: () => link.use(({ query, dialect }) => sampleContents(query, dialect)),
     countKeys: () => link.use(({ query, dialect }) => countKeys(query, dialect)),
   };
 }

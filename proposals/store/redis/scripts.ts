@@ -8,7 +8,10 @@ import type { RedisStoreOptions } from "./options.ts";
 /** A script's source and its KEYS. */
 export type Script = { readonly source: string; readonly keys: readonly Buffer[] };
 export type Scripts = Readonly<
-  Record<"compareAndWrite" | "listNames" | "countNames" | "moveNames" | "indexTombstones" | "readChanges", Script>
+  Record<
+    "compareAndWrite" | "listNames" | "countNames" | "countLeaves" | "sampleNames" | "moveNames" | "indexTombstones" | "readChanges",
+    Script
+  >
 >;
 
 /** How long Redis remembers the outcomes of a process that has stopped writing. */
@@ -24,9 +27,11 @@ const sources = {
   indexTombstones: read("index-tombstones"),
   listNames: read("list-names"),
   countNames: read("count-names"),
+  sampleNames: read("sample-names"),
   moveNames: read("move-names"),
   readChanges: read("change-bounds") + read("read-changes"),
 };
+export const recordSizes = read("record-sizes");
 export const readShort = read("read-short");
 
 /**
@@ -80,6 +85,8 @@ export function scriptsFor({
     },
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
+    countLeaves: { source: `${names}return call('ZCARD', boundsKey)`, keys: [] },
+    sampleNames: { source: names + sources.sampleNames, keys: [] },
     moveNames: { source: names + sources.moveNames, keys: [] },
     indexTombstones: { source: names + migration + sources.changeNames + sources.indexTombstones, keys: [] },
     readChanges: { source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges, keys: [] },

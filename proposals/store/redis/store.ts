@@ -13,6 +13,7 @@ import { createChecksumCodec, type RecordCodec } from "../record-codec.ts";
 import { createStore } from "../transaction.ts";
 import { checkAdvisories } from "./advisories.ts";
 import { createRedis } from "./connection.ts";
+import { sampleContents } from "./contents.ts";
 import { type AsDefaultUser, createDurabilityCheck } from "./durability.ts";
 import { isNoPermission } from "./errors.ts";
 import { readSpace, readUsage } from "./info.ts";
@@ -86,6 +87,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     checkCapacity: () => checkMaxmemory((...command) => sender.call(command)),
     checkAdvisories: () => checkAdvisories((...command) => sender.call(command)),
     usage: () => readUsage((...command) => sender.call(command), prefix),
+    sampleContents: () => sampleContents({ sender, scripts, store, prefix, db: redis.options.db ?? 0 }),
     checkWarnings: () => checkPermissions(redis.options.username ?? "", (...command) => sender.call(command), asDefaultUser),
   };
 }

@@ -16,6 +16,8 @@ describe("metrics", () => {
       /^epoxy_info\{cluster="[\w.-]+",datacenter="dc-1",role="server",version="\d.*"\} 1$/m,
       /^epoxy_peer_info\{peer="2",peer_name="dc-2"\} 1$/m,
       /^epoxy_store_used_bytes [1-9]\d+$/m,
+      /^epoxy_store_content_bytes\{content="overhead"\} [1-9]\d+$/m,
+      /^epoxy_log_retained_bytes \d/m,
       /^epoxy_workers [1-9]$/m,
       /^epoxy_failures_tolerated 1$/m,
     ])

@@ -47,6 +47,7 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
     await shown.sees(HEALTHY);
     await matches(".topology", /([\d.]+ m?s){3}/);
     await matches("[data-name=dc-2]", /Redis, [\d.]+ MiB/);
+    await matches("table.contents", /Change stream.*dc-2[\d.,]+ \w*B/);
     await matches(".overview-panels", /Writes (?!0 )[\d.]+ Reads (?!0\D)[\d.]+.*dc-1 [\d.]+ m?s/);
     await shown.checkLooks("overview");
     await shown.press("p99", "link");
@@ -81,6 +82,8 @@ describe("the console's overview and diagnostics", { skip: noBrowser }, () => {
     await shown.sees("dc-3 is down; one more failure stops writes", ".headline");
     await shown.sees("Start its servers", ".problems");
     await shown.sees("down", "[data-name=dc-3]");
+    await cluster.api(1).put("health/missed", "v");
+    await shown.sees("behind", ".lagging");
     await shown.sees("dc-2 has no worker", ".headline");
     await shown.sees("Run epoxy start or epoxy worker there", ".problems");
     await shown.checkLooks("overview-degraded");

@@ -1,0 +1,52 @@
+/** The checks of lag and of what fills the stores. They give at most warnings, so they do not change the exit code of `epoxy doctor`. */
+import type { ClusterResponse } from "../epoxy-client/src/types.ts";
+import { FIRST_BOUNDED_LOG_FORMAT } from "../protocol/format.ts";
+import { type Finding, finding } from "./finding.ts";
+import { formatBytes, plural } from "./format.ts";
+import { describeLag, isFallingBehind } from "./lag.ts";
+import type { Health } from "./member.ts";
+import { describeRetainedLog, describeSpace } from "./space.ts";
+
+/** As in the alert EpoxyStoreFilling. */
+const FILLING_SHARE = 0.8;
+/** Purging is advised from this number of tombstones, or this share of the smallest store. */
+const TOMBSTONES_MAX = 100_000;
+const TOMBSTONES_SHARE_MAX = 0.05;
+
+export function checkLag(name: string, { lag }: Health): Finding[] {
+  if (lag === undefined) return [];
+  const remedy = "check its CPU, its store, its log and the bandwidth to it, or lower the write rate";
+  return [warnIf(isFallingBehind(lag), `${name} lag`, describeLag(lag), remedy)];
+}
+
+export function checkSpace(name: string, { space }: Health): Finding[] {
+  if (space === undefined) return [];
+  const isFilling = space.capacityBytes !== null && space.usedBytes > FILLING_SHARE * space.capacityBytes;
+  const remedy = 'add capacity, because a full store refuses new data (docs/operating/monitoring.md, "Free space in a store")';
+  const log = describeRetainedLog(space);
+  return [
+    warnIf(isFilling, `${name} space`, describeSpace(space), remedy),
+    ...(log === null ? [] : [finding(`${name} log`, true, log, "")]),
+  ];
+}
+
+export function checkLogBound({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding[] {
+  if (format >= FIRST_BOUNDED_LOG_FORMAT || members.length < 2) return [];
+  const found = `unbounded in format ${format}, so a long outage of one member fills the stores of the others`;
+  const remedy = `run \`epoxy members upgrade\` once every datacenter supports format ${FIRST_BOUNDED_LOG_FORMAT} and none needs its previous build. Until then, start or remove an absent member before the stores are full`;
+  return [warnIf(true, "log", found, remedy)];
+}
+
+export function checkPurging({ deletedKeys, forgetsDeletedKeys }: ClusterResponse, members: readonly Health[]): Finding[] {
+  if (deletedKeys == null || forgetsDeletedKeys === true) return [];
+  const { count, bytes } = deletedKeys;
+  const capacityBytes = Math.min(...members.flatMap(({ space }) => space?.capacityBytes ?? []));
+  if (count < TOMBSTONES_MAX && bytes < TOMBSTONES_SHARE_MAX * capacityBytes) return [];
+  const found = `off, so every store keeps ${plural(count, "tombstone")} (about ${formatBytes(bytes)}) for ever`;
+  const remedy = "run `epoxy members purge-tombstones` to see what purging changes for clients, and add --yes to turn it on";
+  return [warnIf(true, "purging", found, remedy)];
+}
+
+function warnIf(isWarning: boolean, check: string, found: string, fix: string): Finding {
+  return isWarning ? { check, ok: true, found, fix, warning: true } : finding(check, true, found, "");
+}
