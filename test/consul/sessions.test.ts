@@ -89,7 +89,8 @@ test("CONSUL 13: the lock-delay counts from a release that was slow to commit", 
   const session = await gateway.session({ LockDelay: "8s" });
   await gateway.put(`lock?acquire=${session}`);
   gateway.before(/"txn"/, () => sleep(3_000));
-  await until("the lock is released", async () => (await gateway.pair("lock")).Session === undefined, 40_000, 200);
+  // A linearizable read may attempt the release itself. It would be held in place of the reaper, and report the release late.
+  await until("the lock is released", async () => (await gateway.pair("lock?stale")).Session === undefined, 40_000, 200);
   assert.ok((await msToAcquire(gateway, "lock")) >= 8_000);
 });
 
