@@ -27,6 +27,7 @@ import { requireWholeBody } from "./http/whole-bodies.ts";
 import { addBackupRoute } from "./routes/backup.ts";
 import { addBackupConfirmRoute } from "./routes/backup-confirm.ts";
 import { addClusterRoutes } from "./routes/cluster.ts";
+import { addCollectRoute } from "./routes/collect.ts";
 import { addConsoleRoutes } from "./routes/console.ts";
 import { addDeletionsRoute } from "./routes/deletions.ts";
 import { addDocsRoutes } from "./routes/docs.ts";
@@ -118,6 +119,7 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addProposalRoutes(app, deps, admission);
   addReadsRoute(app, deps, admission);
   addListRoutes(app, deps, admission);
+  addCollectRoute(app, deps, admission);
   addDeletionsRoute(app, deps, admission);
   await addKvRoutes(app, deps, admission);
   addLeaseRoutes(app, deps, admission);

@@ -23,6 +23,8 @@ export type Changes = {
   ageMs(): number;
   /** Whether the watch has recently heard from a quorum. */
   isFresh(): boolean;
+  /** The change stream of the datacenter that the watch follows. Null before the first event. */
+  streamName(): string | null;
   readTimeoutMs(): number;
   /** Watches until the client is closed. It never rejects. */
   run(): Promise<unknown>;
@@ -35,6 +37,7 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
   const ageMs = () => Math.ceil(progress.ageMs + progress.sinceMs());
   const newStream = () => ({ endpoint: epoxy.preferred(), openMs: runtime.stopwatch(), ending: new AbortController() });
   let stream = newStream();
+  let lastId: string | null = null;
 
   function publish(change: Change): void {
     for (const listener of typeof change === "string" ? subscriptions.all() : subscriptions.matching(change.key)) listener(change);
@@ -44,7 +47,8 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
     while (!closed.aborted) {
       stream = newStream();
       try {
-        for await (const { event, data } of client.watch({ gapFirst: true, progress: true, signal: stream.ending.signal })) {
+        for await (const { id, event, data } of client.watch({ gapFirst: true, progress: true, signal: stream.ending.signal })) {
+          lastId = id;
           if (event === "progress") progress = { ageMs: data.ageMs, sinceMs: runtime.stopwatch(), isReceived: true };
           else if (event === "gap") publish("gap");
           else if (typeof data.key === "string") publish(data as Stored);
@@ -70,6 +74,7 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
     subscribe: subscriptions.add,
     ageMs,
     isFresh: () => progress.isReceived && ageMs() <= STALE_MS,
+    streamName: () => lastId?.split(":", 1)[0] ?? null,
     readTimeoutMs: () => (ageMs() > STALE_MS ? STALE_TIMEOUT_MS : TIMEOUT_MS),
     run: () => Promise.all([follow(), supervise()]),
   };

@@ -1,6 +1,5 @@
 /** The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks. All of them retry and fail over. */
 import { assembleWithTransport, type ClientOptions, type Credential } from "../../epoxy-client/src/assemble.ts";
-import { queryOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { jsonBody, keyedCall } from "../../epoxy-client/src/commands.ts";
 import type { Ports } from "../../epoxy-client/src/http.ts";
@@ -9,9 +8,7 @@ import type { Runtime } from "../../epoxy-client/src/runtime.ts";
 import { call } from "../../epoxy-client/src/transport.ts";
 import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
-import { LIST_BYTES_MAX } from "../rules/limits.ts";
-import { isListed, SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
-import { quote, Refusal } from "../rules/refusal.ts";
+import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { createBudget, type Reservation } from "./budget.ts";
 
 /** As long as a Consul agent retries while there is no leader. */
@@ -22,10 +19,8 @@ const KEYS_PER_READ = 3;
 const SESSIONS_PER_READ = 64;
 
 export type ReadMode = "local" | "linearizable";
-/** With `keysOnly`, each value is empty. The timeout applies to each page. */
-export type Listing = { readonly read: ReadMode; readonly keysOnly: boolean; readonly tombstones: boolean; readonly timeoutMs: number };
-type Listed = { readonly key: WireBytes; readonly value?: WireBytes; readonly version: number; readonly deleted?: true };
-type Page = { readonly entries: readonly Listed[]; readonly cursor: string | null };
+/** `olderPath` is for a server that does not know `path`. */
+type Paths = { readonly path: string; readonly olderPath: string };
 
 export type Epoxy = {
   readonly client: Client;
@@ -37,8 +32,7 @@ export type Epoxy = {
   preferred(): string | undefined;
   /** Each key is read on its own. */
   read(keys: readonly string[], read: ReadMode, timeoutMs?: number): Promise<Stored[]>;
-  /** Yields pages in byte order. */
-  list(prefix: string, listing: Listing): AsyncGenerator<Stored[]>;
+  readPage<Page extends { readonly entries: unknown }>(paths: Paths, read: ReadMode, timeoutMs: number): Promise<Page>;
   /** Grants a lease that the client does not renew. */
   grant(ttlMs: number): Promise<string>;
   tokenBase(timeoutMs?: number): Promise<number>;
@@ -78,16 +72,9 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       void Promise.allSettled(parts).then(reservation.release);
       return (await Promise.all(parts)).flat();
     },
-    async *list(prefix, { read, keysOnly, tombstones, timeoutMs }) {
-      const flags = { keysOnly: keysOnly ? "true" : undefined, tombstones: tombstones ? "true" : undefined };
-      for (let cursor: string | null | undefined; cursor !== null; ) {
-        const path = `/v1/kv?${queryOf({ prefix, read, cursor, limit: "1000", ...flags })}`;
-        const page: Page = await call(transport, { ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
-        yield page.entries.flatMap(({ key, value = "", deleted, ...rest }) =>
-          isListed(prefix, key) ? { ...rest, key, value: deleted ? null : value } : [],
-        );
-        cursor = page.cursor;
-      }
+    readPage<Page extends { readonly entries: unknown }>({ path, olderPath }: Paths, read: ReadMode, timeoutMs: number) {
+      const callOf = (path: string): Call<Page> => ({ ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
+      return call(transport, { ...callOf(path), older: () => callOf(olderPath) });
     },
     async grant(ttlMs) {
       const request = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<{ id: string }>("id") }, {});
@@ -107,23 +94,4 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       return (await call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs))).permissions;
     },
   };
-}
-
-/** @throws Refusal if the entries do not fit into memory */
-export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing): Promise<Stored[]> {
-  const reservation = epoxy.reserve();
-  const entries: Stored[] = [];
-  let bytes = 0;
-  try {
-    for await (const page of epoxy.list(prefix, listing)) {
-      bytes += sizeOf(page);
-      if (bytes > LIST_BYTES_MAX)
-        throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or purge tombstones`);
-      reservation.add(page, sizeOf(page));
-      entries.push(...page);
-    }
-    return entries;
-  } finally {
-    reservation.release();
-  }
 }

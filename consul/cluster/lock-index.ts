@@ -3,6 +3,7 @@ import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { LOCKS, lockOf, SESSIONS, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";
+import { listPages } from "./lists.ts";
 
 export type LockIndex = {
   readonly sessions: ReadonlySet<string>;
@@ -14,6 +15,8 @@ export type LockIndex = {
   readonly delayed: ReadonlySet<string>;
   /** Lists the records, unless that was done since the last gap of the watch. */
   load(): Promise<void>;
+  /** Null until the first list is complete. During a later one, it is at least the number before that list. */
+  sessionCount(): number | null;
 };
 
 export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
@@ -24,6 +27,8 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
   let loading: Promise<void> | null = null;
   /** The records that changed during the current list, which must not overwrite them. */
   let changed: Set<string> | null = null;
+  let countBeforeList: number | null = null;
+  const sessionCount = (): number | null => (countBeforeList === null ? null : Math.max(countBeforeList, sessions.size));
 
   function apply(record: Stored): void {
     if (record.key.startsWith(LOCKS)) applyLock(record.key.slice(LOCKS.length), record);
@@ -43,18 +48,15 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
   async function list(): Promise<void> {
     const own = new Set<string>();
     changed = own;
+    countBeforeList = sessionCount();
     for (const collection of [sessions, held, holders, delayed]) collection.clear();
     try {
-      for await (const page of epoxy.list(CONSUL_PREFIX, {
-        read: "linearizable",
-        keysOnly: false,
-        tombstones: false,
-        timeoutMs: TIMEOUT_MS,
-      })) {
+      for await (const page of listPages(epoxy, CONSUL_PREFIX, { read: "linearizable", entries: "values", timeoutMs: TIMEOUT_MS })) {
         // A gap has outdated this list.
         if (changed !== own) return await load();
-        for (const record of page) if (!own.has(record.key)) apply(record);
+        for (const record of page.entries) if (!own.has(record.key)) apply(record);
       }
+      countBeforeList = 0;
     } catch (error) {
       if (changed === own) loading = null;
       throw error;
@@ -70,5 +72,5 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
     changed?.add(change.key);
     apply(change);
   });
-  return { sessions, held, holders, delayed, load };
+  return { sessions, held, holders, delayed, load, sessionCount };
 }

@@ -31,9 +31,14 @@ export type Queries = {
   drain(): void;
 };
 
+/** A query's check of its index. `woken` is aborted by a change in its range, and `refuted` if the read does not confirm the index. */
+type Check = { readonly woken: AbortSignal; readonly refuted: AbortController };
+
 export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: number): Queries {
   const draining = new AbortController();
   const batches = new Map<string, Promise<Result>>();
+  /** The latest check among equal queries with the same index, while its query is subscribed. */
+  const checks = new Map<string, Check>();
   let blocked = 0;
 
   /** Equal reads of one turn, such as those that one change wakes, share a result. None joins a read that has begun. */
@@ -63,18 +68,38 @@ export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: 
     let woken = new AbortController();
     // The subscription precedes the read, so a change is in the result or wakes the query.
     const subscriptions = query.ranges.map((range) => changes.subscribe(range, () => woken.abort("changed")));
+    const name = JSON.stringify([query.ranges, query.variant, blocking.isStale, blocking.index]);
+    let check: Check | undefined;
+    const sleep = (mostMs: number, ...signals: AbortSignal[]) => {
+      const sleepMs = Math.min(Math.ceil(blocking.waitMs - passedMs()) + 1, mostMs);
+      return runtime.sleep(Math.max(0, sleepMs), [woken.signal, blocking.signal, draining.signal, ...signals]);
+    };
     blocked++;
     try {
+      const earlier = checks.get(name);
+      // Step 9a: no change was delivered since that check began, so it holds for this query too.
+      if (earlier !== undefined && !earlier.woken.aborted) {
+        check = { woken: woken.signal, refuted: earlier.refuted };
+        checks.set(name, check);
+        await sleep(Infinity, earlier.refuted.signal);
+      }
       while (passedMs() < blocking.waitMs && !blocking.signal.aborted && !draining.signal.aborted) {
         woken = new AbortController();
-        const found = await readIfChanged(query, blocking);
+        const refuted = new AbortController();
+        check = { woken: woken.signal, refuted };
+        checks.set(name, check);
+        const found = await readIfChanged(query, blocking).catch((error) => {
+          refuted.abort("failed");
+          throw error;
+        });
+        if (found !== "unchanged") refuted.abort("not confirmed");
         if (typeof found !== "string") return found;
-        const sleepMs = Math.min(Math.ceil(blocking.waitMs - passedMs()) + 1, found === "unconfirmed" ? POLL_MS : Infinity);
-        await runtime.sleep(Math.max(0, sleepMs), [woken.signal, blocking.signal, draining.signal]);
+        await sleep(found === "unconfirmed" ? POLL_MS : Infinity);
       }
       return null;
     } finally {
       blocked--;
+      if (checks.get(name) === check) checks.delete(name);
       for (const unsubscribe of subscriptions) unsubscribe();
     }
   }

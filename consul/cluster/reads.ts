@@ -1,16 +1,16 @@
 /** Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md step 12b). */
 import { type Holding, holdingsOf, itemOf, LOCKS, SESSIONS, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
-import { type Epoxy, listWhole, type ReadMode } from "./epoxy.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+import { listWhole } from "./lists.ts";
 import type { LockIndex } from "./lock-index.ts";
 import { pagesOf } from "./reaper.ts";
-import type { ReadSnapshot } from "./snapshots.ts";
+import type { ReadSnapshot, Selection, Snapshot } from "./snapshots.ts";
 import { releaseLock } from "./transact.ts";
 
 export type Reads = {
   readKey(key: string, mode: ReadMode): Promise<Stored>;
-  /** As `ReadSnapshot`. */
-  readPrefix(prefix: string, mode: ReadMode, keysOnly: boolean): Promise<readonly Stored[]>;
+  readPrefix(selection: Selection, mode: ReadMode): Promise<Snapshot>;
 };
 
 export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, readSnapshot: ReadSnapshot): Reads {
@@ -24,18 +24,20 @@ export function createReads(epoxy: Epoxy, changes: Changes, index: LockIndex, re
       const stored = await read();
       return (await check.releaseEnded(holdingsInHeaders([stored]))) ? read() : stored;
     },
-    async readPrefix(prefix, mode, keysOnly) {
-      if (mode === "local") return readSnapshot(prefix, mode, keysOnly);
+    async readPrefix(selection, mode) {
+      if (mode === "local") return readSnapshot(selection, mode);
+      const { prefix, keysOnly } = selection;
       const check = createHolderCheck(epoxy, changes);
       let recorded: Holding[] = [];
-      const entries = await readSnapshot(prefix, mode, keysOnly, async (collected) => {
-        if (!keysOnly) return check.prefetch(expectedHolders(collected.map(({ key }) => key)));
+      const snapshot = await readSnapshot(selection, mode, async () => {
+        if (!keysOnly) return check.prefetch(expectedHolders([...index.holders.keys()].filter((key) => key.startsWith(prefix))));
         // Without values there are no headers, so the lock records name the holders.
-        const listing = { read: "local", keysOnly: false, tombstones: false, timeoutMs: changes.readTimeoutMs() } as const;
-        recorded = holdingsOf(await listWhole(epoxy, LOCKS + prefix, listing));
+        const locks = await listWhole(epoxy, LOCKS + prefix, { read: "local", entries: "values", timeoutMs: changes.readTimeoutMs() });
+        recorded = holdingsOf(locks.entries);
         check.prefetch(recorded.map(({ session }) => session));
       });
-      return (await check.releaseEnded(keysOnly ? recorded : holdingsInHeaders(entries))) ? readSnapshot(prefix, mode, keysOnly) : entries;
+      const holdings = keysOnly ? recorded : holdingsInHeaders(snapshot.entries);
+      return (await check.releaseEnded(holdings)) ? readSnapshot(selection, mode) : snapshot;
     },
   };
 }

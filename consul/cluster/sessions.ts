@@ -33,8 +33,8 @@ export function createSessions({ epoxy, changes, index, reaper }: Dependencies, 
 
   return {
     async create({ session, leaseMs }) {
-      await index.load();
-      if (index.sessions.size + creating >= sessionsMax)
+      if (index.sessionCount() === null) await index.load();
+      if ((index.sessionCount() ?? 0) + creating >= sessionsMax)
         throw new Refusal(429, `The cluster has ${sessionsMax} sessions: destroy some, or raise --max-sessions`);
       creating++;
       try {

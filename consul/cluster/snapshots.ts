@@ -1,57 +1,88 @@
 /** Prefix reads as snapshots, which Epoxy's lists are not (spec/CONSUL.md steps 7 and 8). */
+import { folderOf } from "../../server/collect/folders.ts";
+import { isSameSummary } from "../../server/collect/summary.ts";
 import { LIST_BYTES_MAX } from "../rules/limits.ts";
 import { fenceOf, type Stored, sizeOf } from "../rules/records.ts";
 import { quote, Refusal } from "../rules/refusal.ts";
 import type { Change, Changes } from "./changes.ts";
-import { type Epoxy, listWhole, type ReadMode } from "./epoxy.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+import { type Collect, type Listing, listWhole } from "./lists.ts";
 
 const ATTEMPTS = 3;
+/** With two, a folder of one key is known to be complete. The limit on a list's size ends the growth. */
+const KEYS_PER_FOLDER = { first: 2, growth: 32 };
+const WATCH_POLL_MS = 50;
 
+/** With `keysOnly`, values may be empty. With a separator, each folder is represented by some of its keys. */
+export type Selection = { readonly prefix: string; readonly keysOnly: boolean; readonly separator: string };
+/** The live keys of a prefix at one moment, in byte order. The summary has no write that they lack. */
+export type Snapshot = Pick<Collect, "entries" | "summary">;
 /** Runs after a collect, and before the moment of the snapshot. */
-type AfterCollect = (entries: readonly Stored[]) => Promise<void>;
-/** The keys and tombstones of a prefix at one moment, in byte order. With `keysOnly`, values may be empty. */
-export type ReadSnapshot = (prefix: string, read: ReadMode, keysOnly: boolean, afterCollect?: AfterCollect) => Promise<readonly Stored[]>;
+type AfterCollect = () => Promise<void>;
+export type ReadSnapshot = (selection: Selection, read: ReadMode, afterCollect?: AfterCollect) => Promise<Snapshot>;
 
 export function createSnapshots(epoxy: Epoxy, changes: Changes, onFence: () => void): ReadSnapshot {
-  const collect = (prefix: string, read: ReadMode, keysOnly: boolean) =>
-    listWhole(epoxy, prefix, { read, keysOnly, tombstones: true, timeoutMs: changes.readTimeoutMs() });
+  const { runtime, closed } = epoxy;
+  const collect = (prefix: string, listing: Omit<Listing, "timeoutMs">) =>
+    listWhole(epoxy, prefix, { ...listing, withSummary: true, timeoutMs: changes.readTimeoutMs() });
+
+  /** Waits until the watch's datacenter has executed every write in the collect. @returns false after a timeout */
+  async function awaitWatch({ streams }: Collect): Promise<boolean> {
+    if ([...streams].every((stream) => stream === changes.streamName())) return true;
+    const passedMs = runtime.stopwatch();
+    while (!changes.isFresh() || changes.ageMs() >= passedMs()) {
+      if (passedMs() > changes.readTimeoutMs() || closed.aborted) return false;
+      await runtime.sleep(WATCH_POLL_MS, [closed]);
+    }
+    return true;
+  }
 
   /** @returns null if the keys changed during a local read, or if the watch did not deliver all changes up to the fence */
-  async function attempt(
-    prefix: string,
-    read: ReadMode,
-    keysOnly: boolean,
-    afterCollect?: AfterCollect,
-  ): Promise<readonly Stored[] | null> {
-    const first = await collect(prefix, "local", true);
-    await afterCollect?.(first);
+  async function attempt(prefix: string, listing: Omit<Listing, "timeoutMs">, afterCollect?: AfterCollect): Promise<Collect | null> {
+    const first = await collect(prefix, { read: "local", entries: "none" });
+    await afterCollect?.();
     const recording = record(changes, prefix);
     try {
-      const second = await collect(prefix, read, keysOnly);
-      if (haveSameVersions(first, second)) return second;
-      if (read === "local") return null;
-      await afterCollect?.(second);
+      const second = await collect(prefix, listing);
+      const isUnchanged = isSameSummary(first.summary, second.summary);
+      // Without a barrier, another datacenter may have listed older keys, and caught up before its summary.
+      if (listing.read === "local") return isUnchanged && new Set([...first.streams, ...second.streams]).size === 1 ? second : null;
+      if (isUnchanged) return second;
+      if (!(await awaitWatch(second))) return null;
+      await afterCollect?.();
       onFence();
       const { version } = await epoxy.client.put(fenceOf(prefix), "", { timeoutMs: changes.readTimeoutMs() });
-      await epoxy.runtime.sleep(changes.readTimeoutMs(), [recording.whenFenced(version), epoxy.closed]);
+      await runtime.sleep(changes.readTimeoutMs(), [recording.whenFenced(version), closed]);
       const events = recording.before(version);
-      return events === null ? null : newestOf([...second, ...events]);
+      if (events === null) return null;
+      return { ...second, entries: newestOf([...second.entries, ...events]).filter(({ value }) => value !== null) };
     } finally {
       recording.stop();
     }
   }
 
-  return async (prefix, read, keysOnly, afterCollect) => {
+  return async (selection, read, afterCollect) => {
+    const { prefix, keysOnly, separator } = selection;
     // A stale read needs a quorum only if the keys keep changing.
     const modes: ReadMode[] = read === "local" ? ["local", "linearizable"] : ["linearizable"];
+    let keysPerFolder = KEYS_PER_FOLDER.first;
     for (const mode of modes) {
-      for (let i = 0; i < ATTEMPTS; i++) {
-        const entries = await attempt(prefix, mode, keysOnly, afterCollect);
-        if (entries !== null) return entries;
+      for (let failures = 0; failures < ATTEMPTS; ) {
+        const listing = { read: mode, entries: keysOnly ? "keys" : "values", folders: { separator, keysPerFolder } } as const;
+        const snapshot = await attempt(prefix, listing, afterCollect);
+        if (snapshot === null) failures++;
+        else if (hasAllFolders(snapshot, selection)) return snapshot;
+        else keysPerFolder *= KEYS_PER_FOLDER.growth;
       }
     }
     throw new Refusal(500, `The gateway's watch was interrupted while it read ${quote(prefix)}: retry the request`);
   };
+}
+
+/** A truncated folder whose collected keys were all deleted before the fence may still have others (step 8a). */
+function hasAllFolders({ entries, truncated }: Collect, { prefix, separator }: Selection): boolean {
+  const found = new Set(entries.map(({ key }) => folderOf(key, prefix, separator)));
+  return truncated.every((folder) => found.has(folder));
 }
 
 /** Records the changes of a prefix and of its fence in the order of the watch, until the first gap. */
@@ -87,10 +118,6 @@ function record(changes: Changes, prefix: string) {
       for (const stop of stops) stop();
     },
   };
-}
-
-function haveSameVersions(a: readonly Stored[], b: readonly Stored[]): boolean {
-  return a.length === b.length && a.every(({ key, version }, i) => key === b[i]?.key && version === b[i].version);
 }
 
 /** The highest version of each key, in byte order. */

@@ -1,7 +1,9 @@
 /** `/v1/kv/` and `/v1/txn`. */
 import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ConsulValue } from "../../input/consul-value.ts";
+import { folderOf } from "../../server/collect/folders.ts";
 import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
+import { listPages } from "../cluster/lists.ts";
 import type { Query, Result } from "../cluster/queries.ts";
 import { pagesOf } from "../cluster/reaper.ts";
 import type { Range } from "../cluster/subscriptions.ts";
@@ -9,7 +11,7 @@ import { transact } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
 import { trackContention } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
-import { keyIndex, prefixIndex } from "../rules/indexes.ts";
+import { keyIndex, prefixIndex, summaryOf } from "../rules/indexes.ts";
 import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
 import { namesOf } from "../rules/paths.ts";
 import { keysOf, planTransaction, resultsAt } from "../rules/plans.ts";
@@ -60,7 +62,7 @@ function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParam
     const [index, item] = [keyIndex(tokenBase, stored.version), itemOf(stored)];
     const body = item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)]));
     // The two names can have the same version, and a blocking query must notice when one replaces the other.
-    return { index: name === literal ? index : prefixIndex(tokenBase, name, [stored]), body };
+    return { index: name === literal ? index : prefixIndex(tokenBase, name, summaryOf([stored])), body };
   };
   return serveQuery(deps, reply, queryOf(reply, { name: literal, isPrefix: false }, `${isRaw}`, read), isRaw ? "text/plain" : undefined);
 }
@@ -68,18 +70,15 @@ function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParam
 function getPrefix(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
   const [literal, keysOnly] = [checkPrefix(restOf(reply.request)), parameters.has("keys")];
   // Consul still accepts its original misspelling.
-  const separator = parameters.get("separator") ?? parameters.get("seperator") ?? "";
-  const folderOf = (name: string, { key }: Stored) => {
-    const at = separator === "" ? -1 : key.indexOf(separator, name.length);
-    return at < 0 ? key : key.slice(0, at + separator.length);
-  };
+  const separator = keysOnly ? (parameters.get("separator") ?? parameters.get("seperator") ?? "") : "";
   const read = async (name: string, mode: ReadMode) => {
     const tokenBase = await deps.epoxy.tokenBase(deps.changes.readTimeoutMs());
-    const entries = await deps.readPrefix(name, mode, keysOnly);
-    const [index, found] = [prefixIndex(tokenBase, name, entries), entries.filter(({ value }) => value !== null)];
-    if (found.length === 0 && !(keysOnly && name === "")) return { index, body: null };
+    const { entries, summary } = await deps.readPrefix({ prefix: name, keysOnly, separator }, mode);
+    const index = prefixIndex(tokenBase, name, summary);
+    if (entries.length === 0 && !(keysOnly && name === "")) return { index, body: null };
     const pair = (entry: Stored) => pairOf(entry.key, itemOf(entry) as ConsulValue, keyIndex(tokenBase, entry.version));
-    return { index, body: jsonOf(keysOnly ? [...new Set(found.map((entry) => folderOf(name, entry)))] : found.map(pair)) };
+    const keyOrFolder = ({ key }: Stored) => folderOf(key, name, separator) ?? key;
+    return { index, body: jsonOf(keysOnly ? [...new Set(entries.map(keyOrFolder))] : entries.map(pair)) };
   };
   return serveQuery(deps, reply, queryOf(reply, { name: literal, isPrefix: true }, `${keysOnly} ${separator}`, read));
 }
@@ -133,7 +132,7 @@ async function remove(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
 /** The keys that fit into one transaction are deleted atomically. */
 async function removePrefix(deps: RouteDeps, reply: FastifyReply, prefix: string): Promise<boolean> {
   checkAccess(reply.request.permissions, "write", prefix);
-  for await (const entries of deps.epoxy.list(prefix, { read: "linearizable", keysOnly: true, tombstones: false, timeoutMs: TIMEOUT_MS })) {
+  for await (const { entries } of listPages(deps.epoxy, prefix, { read: "linearizable", entries: "keys", timeoutMs: TIMEOUT_MS })) {
     const deletes = entries.map(({ key }): Operation => ({ ...NO_ARGUMENTS, verb: "delete", key }));
     for (const page of pagesOf(deletes)) await execute(deps, reply, page);
   }

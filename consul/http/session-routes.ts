@@ -1,7 +1,8 @@
 /** `/v1/session/`. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { prefixesOf } from "../../server/access/tokens.ts";
-import { listWhole, type ReadMode } from "../cluster/epoxy.ts";
+import type { ReadMode } from "../cluster/epoxy.ts";
+import { listWhole } from "../cluster/lists.ts";
 import type { Range } from "../cluster/subscriptions.ts";
 import { parseSession } from "../rules/bodies.ts";
 import { sessionIdOf } from "../rules/fields.ts";
@@ -58,8 +59,9 @@ function list(deps: RouteDeps, reply: FastifyReply, range: Range, node: string |
   const read = async (mode: ReadMode) => {
     const timeoutMs = changes.readTimeoutMs();
     const tokenBase = await epoxy.tokenBase(timeoutMs);
-    const listing = { read: mode, keysOnly: false, tombstones: false, timeoutMs };
-    const records = await (range.isPrefix ? listWhole(epoxy, SESSIONS, listing) : epoxy.read([range.name], mode, timeoutMs));
+    const records = range.isPrefix
+      ? (await listWhole(epoxy, SESSIONS, { read: mode, entries: "values", timeoutMs })).entries
+      : await epoxy.read([range.name], mode, timeoutMs);
     const shown = records.filter(isShown);
     const index = range.isPrefix ? sessionsIndex(shown) : keyIndex(tokenBase, records[0]?.version ?? 0);
     return { index, body: jsonOf(shown.map((record) => entryOf(tokenBase, record))) };

@@ -8,7 +8,7 @@ export const KEY_BYTES_MAX = 1_000;
 export const OPERATIONS_MAX = 128;
 /** The values that one transaction returns. */
 export const RESULTS_BYTES_MAX = 8 * 2 ** 20;
-/** The keys, values and tombstones of one prefix read. */
+/** The keys and values of one prefix read. */
 export const LIST_BYTES_MAX = 64 * 2 ** 20;
 /** The data that all requests are loading or sending. */
 export const BUFFERED_BYTES_MAX = 256 * 2 ** 20;

@@ -172,7 +172,7 @@ function sendByKnownPath<T>(transport: Transport, what: Call<T>, target: Attempt
 /** Sends the older form of the request if the endpoint does not know the path. */
 async function sendWithFallback<T>(transport: Transport, what: Call<T>, older: () => Call<T>, target: Attempt): Promise<Outcome<T>> {
   const { unknownPaths, runtime } = transport;
-  const place = `${target.url} ${what.path}`;
+  const place = `${target.url} ${what.path.split("?", 1)[0]}`;
   const startMs = runtime.nowMs();
   if (unknownPaths.size > 0 && startMs < (unknownPaths.get(place) ?? 0)) return send(transport, older(), target);
   const outcome = await send(transport, what, target);

@@ -33,7 +33,7 @@ export async function readStates({ store }: Context, reads: readonly Read[]): Pr
 }
 
 /** Reads the store, since another process may have started a resync. @throws EpoxyError notReady before or during a snapshot transfer */
-export async function assertSnapshotComplete({ store }: Context): Promise<void> {
+export async function assertSnapshotComplete({ store }: { readonly store: Pick<Context["store"], "read"> }): Promise<void> {
   const [replica] = await store.read("replica", [""]);
   if (replica == null) throw new EpoxyError("notReady", "this replica is joining: it has no data yet, so use another datacenter");
   if (isReceivingSnapshot(replica)) throw new EpoxyError("notReady", "this replica is learning: its snapshot transfer is not complete");

@@ -90,7 +90,7 @@ export function writePosition(position: number): string {
   return `0-${position}`;
 }
 
-function parsePosition(text: string): number {
+export function parsePosition(text: string): number {
   const match = /^0-(\d{1,15})$/.exec(text);
   if (match === null) throw new EpoxyError("badRequest", `not a position in the changes: ${JSON.stringify(text.slice(0, 40))}`);
   return Number(match[1]);

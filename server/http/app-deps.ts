@@ -41,6 +41,7 @@ export type AppDeps = {
     | "changes"
     | "changesBackFrom"
     | "lastChange"
+    | "session"
     | "oldestChange"
     | "recordIds"
     | "read"

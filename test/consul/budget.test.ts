@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createBudget } from "../../consul/cluster/budget.ts";
-import { listWhole } from "../../consul/cluster/epoxy.ts";
+import { listWhole } from "../../consul/cluster/lists.ts";
 import { BUFFERED_BYTES_MAX } from "../../consul/rules/limits.ts";
 
 test("shared data counts once until its last holder releases it, and small reads always fit", () => {
@@ -19,12 +19,19 @@ test("shared data counts once until its last holder releases it, and small reads
 
 test("endless lists are refused, and return their share", async () => {
   const value = "v".repeat(2 ** 20);
-  async function* list() {
-    for (;;) yield [{ key: "k", value }];
-  }
-  const epoxy = { reserve: createBudget(), list };
+  const epoxy = { reserve: createBudget(), readPage: async () => ({ entries: [{ key: "k", value }], cursor: "more" }) };
   const statuses = await Promise.all(Array.from({ length: 5 }, () => listWhole(epoxy, "", {}).catch(({ status }) => status)));
   assert.ok(statuses.includes(429));
   await assert.rejects(listWhole(epoxy, "", {}), { status: 413 });
   epoxy.reserve().add({}, BUFFERED_BYTES_MAX);
+});
+
+test("the tombstones and the subtrees that an older server sends do not count", async () => {
+  for (const deleted of [true, undefined]) {
+    const entries = [{ key: "folder/".padEnd(2 ** 20, "k"), version: 2, deleted }];
+    let pages = 0;
+    const epoxy = { reserve: createBudget(), readPage: async () => ({ entries, cursor: ++pages < 70 ? "more" : null }) };
+    const folders = { separator: deleted ? "" : "/", keysPerFolder: 2 };
+    assert.equal((await listWhole(epoxy, "", { folders })).entries.length, deleted ? 0 : 2);
+  }
 });

@@ -46,7 +46,7 @@ test("queries that one change wakes share a read", async (t) => {
   gateway.sent.length = 0;
   await native.put("p/k", "");
   for (const query of queries) assert.equal((await query.within(500)).status, 200);
-  assert.equal(gateway.sent.filter((text) => text.includes("tombstones")).length, 2);
+  assert.equal(gateway.sent.filter((text) => text.includes("summary")).length, 2);
 });
 
 test("CONSUL 9: a stale query that reads a lagging datacenter misses no change", async (t) => {
@@ -95,4 +95,37 @@ test("blocked queries are limited, and a client that leaves frees its place", as
   assert.equal((await (await block(gateway, "b?")).within(1)).status, 429);
   gateway.host.resetConnections();
   assert.equal((await (await block(gateway, "b?", "1s")).within(1_000)).status, 404);
+});
+
+test("CONSUL 9a: equal queries that arrive one by one share a check, and all see the next change", async (t) => {
+  const { cluster, gatewayAt } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  const { index } = await gateway.get("p/?recurse");
+  cluster.intercept(() => 70);
+  const arriveInTurn = () => Array.from({ length: 20 }, (_, i) => sleep(10 * i).then(() => gateway.get(`p/?recurse&index=${index}`)));
+  gateway.sent.length = 0;
+  const waiting = arriveInTurn();
+  await sleep(1_000);
+  assert.equal(gateway.sent.filter((text) => text.includes("summary")).length, 2);
+  const startMs = nowMs();
+  await gateway.put("p/k");
+  for (const query of waiting) assert.equal((await query).status, 200);
+  for (const outdated of arriveInTurn()) assert.equal((await outdated).status, 200);
+  assert.ok(nowMs() - startMs < 2_000);
+});
+
+test("CONSUL 9a: a query that arrives after the change does not share a check from before it", async (t) => {
+  const { gatewayAt } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  await gateway.put(`k?acquire=${await gateway.session()}`);
+  await sleep(200);
+  const { index } = await gateway.get("k");
+  // The first query has read the key, and still waits for the session of its holder.
+  gateway.before(/sessions.*linearizable/, () => sleep(1_000));
+  const first = gateway.get(`k?index=${index}`);
+  await sleep(200);
+  await gateway.put("k", "changed");
+  await sleep(200);
+  const second = await Promise.race([gateway.get(`k?index=${index}`), sleep(3_000)]);
+  assert.equal(second?.index, (await first).index);
 });

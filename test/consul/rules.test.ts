@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseSession } from "../../consul/rules/bodies.ts";
-import { keyIndex, prefixIndex } from "../../consul/rules/indexes.ts";
+import { keyIndex, prefixIndex, summaryOf } from "../../consul/rules/indexes.ts";
 import { planRelease } from "../../consul/rules/plans.ts";
 import { applyVerb, NO_ARGUMENTS } from "../../consul/rules/verbs.ts";
 import { decodeConsulValue, encodeConsulValue } from "../../input/consul-value.ts";
@@ -92,11 +92,11 @@ test("CONSUL 1: every value round-trips, even one that is a header itself", () =
 });
 
 test("CONSUL 6: the hash tells equal sums apart, as after a purge or a restore", () => {
-  const indexOf = (base, prefix, key) => prefixIndex(base, prefix, [{ key, version: 2 }]);
+  const indexOf = (base, prefix, key) => prefixIndex(base, prefix, summaryOf([{ key, version: 2 }]));
   assert.equal(new Set([indexOf(0, "a", "aa"), indexOf(0, "a", "ab"), indexOf(0, "", "aa"), indexOf(2 ** 32, "a", "aa")]).size, 4);
 });
 
 test("CONSUL 6: every prefix index is below every key index, and both are safe integers", () => {
-  for (const version of [1, 1e9 - 2, 1e9, 2 ** 47]) assert.ok(prefixIndex(0, "", [{ key: "k", version }]) < keyIndex(0, 0));
+  for (const version of [1, 1e9 - 2, 1e9, 2 ** 47]) assert.ok(prefixIndex(0, "", summaryOf([{ key: "k", version }])) < keyIndex(0, 0));
   assert.ok(Number.isSafeInteger(keyIndex(TOKEN_BASE_MAX, 2 ** 47)));
 });

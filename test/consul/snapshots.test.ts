@@ -1,13 +1,13 @@
 /** Prefix reads: CONSUL 6 to 8. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { consulCluster, op, sleep } from "./virtual-gateways.ts";
+import { consulCluster, hideCollectRoute, op, sleep } from "./virtual-gateways.ts";
 
 const FENCE_WRITE = /"set","key":".consul\/fence/;
 
 for (const [mode, secondPage] of [
   ["consistent", /jobs.*linearizable&cursor/],
-  ["stale", /jobs.*local&cursor[^&]*&limit=1000&tombstones/],
+  ["stale", /jobs.*local&cursor[^&]*&entries=values/],
 ]) {
   test(`CONSUL 7: a ${mode} list has a token that moves between two pages exactly once`, async (t) => {
     const { cluster, gatewayAt } = await consulCluster(t);
@@ -27,7 +27,7 @@ for (const prefix of ["", "job", "jobs", "jobs/"]) {
     const { cluster, gatewayAt } = await consulCluster(t);
     const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
     await sleep(1_000);
-    one.before(/linearizable.*tombstones/, () => two.put("jobs/a"));
+    one.before(/linearizable.*summary/, () => two.put("jobs/a"));
     one.before(FENCE_WRITE, async () => {
       cluster.intercept(({ from, to, request }) => (from + to === 3 || request.kind === "downloadInstances" ? "lost" : "deliver"));
       await two.put("jobs/b");
@@ -43,7 +43,7 @@ test("CONSUL 8: a busy list does not wait for a stuck write of another tool", as
   cluster.intercept(({ from, request }) => (from === 2 && request.kind === "preAccept" ? "replyLost" : "deliver"));
   const stuck = two.put("traefik/route");
   await sleep(100);
-  one.before(/linearizable.*tombstones/, () => one.put("jobs/a"));
+  one.before(/linearizable.*summary/, () => one.put("jobs/a"));
   const listed = await Promise.race([one.get("jobs/?keys"), sleep(500)]);
   cluster.intercept(null);
   await stuck;
@@ -59,7 +59,7 @@ test("CONSUL 8: a busy list and writes fail over from a partitioned datacenter",
   await gateway.put("jobs/a");
   const { index } = await gateway.get("jobs/a");
   assert.equal(await gateway.put(`jobs/a?cas=${index}`, "next"), true);
-  gateway.before(/linearizable.*tombstones/, () => gateway.put("jobs/b"));
+  gateway.before(/linearizable.*summary/, () => gateway.put("jobs/b"));
   assert.deepEqual((await Promise.race([gateway.get("jobs/?keys"), sleep(1_000)]))?.json, ["jobs/a", "jobs/b"]);
 });
 
@@ -78,9 +78,63 @@ test("CONSUL 6: the index of a prefix grows with each write and delete, equally 
 
 test("CONSUL 6: a server that refuses to list tombstones fails the read", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
+  hideCollectRoute(gateway);
   // An older server refuses this parameter as it does any unknown one.
   gateway.before(/tombstones/, async (request) => Object.assign(request, { url: request.url.replace("tombstones", "tombstones2") }));
   const { status, text } = await gateway.get("p/?recurse");
   assert.equal(status, 500);
   assert.match(text, /upgrade it/);
+});
+
+test("CONSUL 7a: a page from another datacenter waits for its own barrier", async (t) => {
+  const { cluster, urlOf, gatewayAt, native } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  await gateway.txn(op("set", "jobs/a"), op("set", "jobs/b"));
+  await sleep(100);
+  cluster.limits.pageBytesMax = 1;
+  cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? 1_000 : "deliver"));
+  await native.put("jobs/c", "");
+  await sleep(100);
+  gateway.before(/barrierAt/, async (request) => Object.assign(request, { url: request.url.replace(urlOf(1), urlOf(3)) }));
+  assert.deepEqual((await gateway.get("jobs/?keys")).json, ["jobs/a", "jobs/b", "jobs/c"]);
+});
+
+test("CONSUL 8: a deleted key does not return if the watch lags behind the collect", async (t) => {
+  const { cluster, urlOf, gatewayAt, native } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  gateway.before(/linearizable.*summary/, async (request) => {
+    await native.put("jobs/a", "");
+    await sleep(100);
+    const isWithheld = ({ from, to, request }) => from + to === 3 || (from === 1 && request.kind === "downloadInstances");
+    cluster.intercept((message) => (isWithheld(message) ? "lost" : "deliver"));
+    await native.delete("jobs/a");
+    void sleep(1_500).then(() => cluster.intercept(null));
+    request.url = request.url.replace(urlOf(1), urlOf(2));
+  });
+  assert.equal((await gateway.get("jobs/?keys")).status, 404);
+});
+
+for (const server of ["a current", "an older"]) {
+  test(`CONSUL 8a: a folder outlives the deletion of its first keys before the fence, with ${server} server`, async (t) => {
+    const gateway = await (await consulCluster(t)).gatewayAt(1);
+    if (server === "an older") hideCollectRoute(gateway);
+    const deleted = ["a/1", "a/2", "b/1", "b/2", "c/1"];
+    await gateway.txn(...[...deleted, "a/3"].map((key) => op("set", `jobs/${key}`)));
+    // The events of these writes must precede the list.
+    await sleep(1_000);
+    gateway.before(/jobs.*linearizable/, () => gateway.put("jobs/d/1"));
+    gateway.before(FENCE_WRITE, () => gateway.txn(...deleted.map((key) => op("delete", `jobs/${key}`))));
+    assert.deepEqual((await gateway.get("jobs/?keys&separator=/")).json, ["jobs/a/", "jobs/d/"]);
+  });
+}
+
+test("CONSUL 8: the index of a busy list lies between those before and after it", async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  await gateway.txn(op("set", "jobs/a"), op("set", "jobs/b"));
+  const before = await gateway.get("jobs/?keys");
+  gateway.before(/linearizable.*summary/, () => gateway.remove("jobs/a"));
+  gateway.before(FENCE_WRITE, () => gateway.remove("jobs/b"));
+  const [busy, after] = [await gateway.get("jobs/?keys"), await gateway.get("jobs/?keys")];
+  assert.equal(busy.status, 404);
+  assert.ok(before.index < busy.index && busy.index <= after.index);
 });

@@ -102,6 +102,7 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["GET /console/overview"],
     ["GET /console/leases"],
     ["GET /console/token-base"],
+    ["GET /gateway/collect?prefix=a/"],
     ["GET /console/key?key=b/1"],
     ["GET /console/key/datacenters?key=b/1"],
     ["GET /console/key/history?key=b/1"],

@@ -1,0 +1,86 @@
+/** Lists a prefix page by page, from servers of any version (spec/CONSUL.md step 7a). */
+import { queryOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { createFolderSampler, type Folders } from "../../server/collect/folders.ts";
+import { addSummaries, EMPTY_SUMMARY, type Summary } from "../../server/collect/summary.ts";
+import { summaryOf } from "../rules/indexes.ts";
+import { LIST_BYTES_MAX } from "../rules/limits.ts";
+import { isListed, type Stored, sizeOf } from "../rules/records.ts";
+import { quote, Refusal } from "../rules/refusal.ts";
+import type { Epoxy, ReadMode } from "./epoxy.ts";
+
+const NO_FOLDERS: Folders = { separator: "", keysPerFolder: 1 };
+
+export type Listing = {
+  readonly read: ReadMode;
+  /** With `keys`, each value is empty. */
+  readonly entries: "values" | "keys" | "none";
+  readonly withSummary?: boolean;
+  readonly folders?: Folders;
+  /** For each page. */
+  readonly timeoutMs: number;
+};
+
+type Listed = { readonly key: WireBytes; readonly value?: WireBytes; readonly version: number; readonly deleted?: true };
+/** An older server sends no summary and no stream, but tombstones among its entries. */
+type Response = {
+  readonly entries: readonly Listed[];
+  readonly cursor: string | null;
+  readonly summary?: Summary;
+  readonly stream?: string;
+};
+
+/** `entries` has live keys in byte order. `stream` names the change stream of the datacenter that served them, if it is known. */
+type Page = { readonly entries: readonly Stored[]; readonly summary: Summary; readonly stream: string | undefined };
+export type Collect = Omit<Page, "stream"> & {
+  readonly streams: ReadonlySet<Page["stream"]>;
+  /** The folders that may have more keys than `entries` has. */
+  readonly truncated: readonly string[];
+};
+
+export async function* listPages(epoxy: Epoxy, prefix: string, listing: Listing): AsyncGenerator<Page> {
+  const { read, entries, withSummary, folders, timeoutMs } = listing;
+  const flag = (isSet?: boolean) => (isSet ? "true" : undefined);
+  const sampling = folders?.separator ? { separator: folders.separator, keysPerFolder: `${folders.keysPerFolder}` } : {};
+  const olderFlags = { limit: "1000", keysOnly: flag(entries !== "values"), tombstones: flag(withSummary) };
+  let barrierAt: string | undefined;
+  for (let cursor: string | null | undefined; cursor !== null; ) {
+    const path = `/gateway/collect?${queryOf({ prefix, read, cursor, entries, summary: flag(withSummary), ...sampling, barrierAt })}`;
+    const olderPath = `/v1/kv?${queryOf({ prefix, read, cursor, ...olderFlags })}`;
+    const response: Response = await epoxy.readPage<Response>({ path, olderPath }, read, timeoutMs);
+    const records = response.entries.flatMap(({ key, value = "", deleted, ...rest }) =>
+      isListed(prefix, key) ? { ...rest, key, value: deleted ? null : value } : [],
+    );
+    yield {
+      entries: entries === "none" ? [] : records.filter(({ value }) => value !== null),
+      summary: withSummary ? (response.summary ?? summaryOf(records)) : EMPTY_SUMMARY,
+      stream: response.stream,
+    };
+    cursor = response.cursor;
+    if (read === "linearizable") barrierAt = response.stream;
+  }
+}
+
+/** @throws Refusal if the entries do not fit into memory */
+export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing): Promise<Collect> {
+  const reservation = epoxy.reserve();
+  // A server counts a folder's keys only within one page, and an older one not at all.
+  const sampler = createFolderSampler(prefix, listing.folders ?? NO_FOLDERS);
+  const entries: Stored[] = [];
+  const streams = new Set<Page["stream"]>();
+  let [summary, bytes] = [EMPTY_SUMMARY, 0];
+  try {
+    for await (const page of listPages(epoxy, prefix, listing)) {
+      const kept = page.entries.filter(({ key }) => sampler.accept(key));
+      bytes += sizeOf(kept);
+      if (bytes > LIST_BYTES_MAX)
+        throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or list its keys with a separator`);
+      reservation.add(kept, sizeOf(kept));
+      entries.push(...kept);
+      summary = addSummaries(summary, page.summary);
+      streams.add(page.stream);
+    }
+    return { entries, summary, streams, truncated: sampler.truncated };
+  } finally {
+    reservation.release();
+  }
+}
