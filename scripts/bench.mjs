@@ -14,6 +14,7 @@ const names = [
   "instructions",
   "console",
   "consul",
+  "consul-lists",
   "everyday",
   "catch-up",
   ...withPostgres,

@@ -224,7 +224,7 @@ export function findPyConsul() {
 /**
  * A client of Consul's API that the set-up has installed, or null. PATH is ignored, because the tests rely on the pinned versions.
  *
- * @param {"consul" | "tofu" | "traefik"} name
+ * @param {"consul" | "tofu" | "traefik" | "vault"} name
  */
 export function findConsulClient(name) {
   return onPath(name, cacheBin());

@@ -13,7 +13,15 @@ type Response = { readonly text: string; readonly version: string };
 /** @throws Error unless the request succeeds */
 export type Send = (method: Dispatcher.HttpMethod, path: string, body?: string, headers?: Record<string, string>) => Promise<Response>;
 /** The first datacenter's native API, and its gateway with that one's URL and process id. */
-export type Apis = { readonly native: Send; readonly gateway: Send; readonly url: string; readonly pid: number };
+export type Apis = {
+  readonly native: Send;
+  readonly nativeUrl: string;
+  readonly gateway: Send;
+  readonly url: string;
+  readonly pid: number;
+  /** The gateway, the server and the store. */
+  readonly pids: readonly number[];
+};
 
 export async function startApis(scope: Scope, options: Pick<ClusterOptions, "datacenters" | "regions" | "port">): Promise<Apis> {
   const starting = startCluster({ ...options, consul: true, restart: false, signal: scope.signal });
@@ -21,7 +29,9 @@ export async function startApis(scope: Scope, options: Pick<ClusterOptions, "dat
   const { place, pids } = cluster.datacenters()[0] as Datacenter;
   const url = consulUrl(place);
   await untilReady([url], scope.signal);
-  return { native: connect(scope, apiUrl(place)), gateway: connect(scope, url), url, pid: pids().consul as number };
+  const [nativeUrl, pid] = [apiUrl(place), pids().consul as number];
+  const all = [pid, ...pids().server, pids().store as number];
+  return { native: connect(scope, nativeUrl), nativeUrl, gateway: connect(scope, url), url, pid, pids: all };
 }
 
 /** The connections close with the scope. */

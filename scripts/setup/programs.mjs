@@ -178,6 +178,9 @@ export const consulClients = [
   consulClient("Traefik", "traefik", "traefik", "3.7"),
 ];
 
+/** Only `npm run test:vault` needs it, and installs it. */
+export const vault = consulClient("Vault", "vault", "vault", "2.0");
+
 /**
  * @param {string} title
  * @param {Parameters<typeof findConsulClient>[0]} file

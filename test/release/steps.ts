@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { findGo } from "../../bench/etcd/programs.ts";
 import { findCondaManager } from "../../scripts/setup/conda.mjs";
 import { postgresMajor } from "../../scripts/setup/programs.mjs";
-import { findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
+import { findConsulClient, findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
 import { systemPath } from "../deploy/node/programs.ts";
 import { suites } from "../faults/torture/catalog.ts";
 import { lacksCompiler } from "../faults/torture/disk/synced.ts";
@@ -90,6 +90,12 @@ export const steps: readonly Step[] = [
     what: "Patroni's failover between datacenters, on gateways",
     command: "npm run test:patroni",
     lacks: () => (findPatroni() === null ? "Patroni" : postgres()),
+  },
+  {
+    name: "vault",
+    what: "Vault's failover between datacenters, after the deletions of 300,000 expired tokens",
+    command: "npm run test:vault",
+    lacks: () => ((findConsulClient("vault") ?? findCondaManager()) === null ? "Vault" : null),
   },
   ...[22, 24].map((major) => ({
     name: `node-${major}`,

@@ -40,6 +40,7 @@ export function createShell(t: TestContext, variables: Readonly<Record<string, s
       );
     return {
       waitFor,
+      kill: () => child.kill("SIGKILL"),
       output: () => output,
       prints: (text: string) => waitFor(`it prints ${text}`, () => output.includes(text)),
       /** @returns its output */
