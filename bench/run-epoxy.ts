@@ -10,7 +10,7 @@ export type Ran = { readonly seconds: number; readonly peakMiB: number; readonly
 const tailBytes = 1_000;
 
 /** The peak resident memory of the process, or 0 if the system does not report it. */
-function peakMiBOf(pid: number | undefined): number {
+export function peakMiBOf(pid: number | undefined): number {
   try {
     return Math.round(Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024);
   } catch {

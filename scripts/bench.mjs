@@ -9,6 +9,7 @@ const names = [
   "overload",
   "leases",
   "memory",
+  "footprint",
   "import",
   "etcd",
   "instructions",

@@ -18,8 +18,10 @@ export type BenchCluster = {
   readonly store: StoreKind;
   /** The URL of each datacenter's database. */
   readonly storeUrls: readonly string[];
-  /** The process ids of the servers as they were started. */
+  /** The process ids of the servers, workers and databases as they were started. */
   readonly servers: readonly number[];
+  readonly workers: readonly number[];
+  readonly databases: readonly number[];
   /** The CPU seconds that all servers and databases have used so far; null if the system does not report them. */
   cpuSeconds(): number | null;
   /** The bytes that the servers have exchanged so far, in messages and replies. */
@@ -34,17 +36,19 @@ export type BenchCluster = {
  * The cluster is stopped whenever this process ends, for whatever reason.
  *
  * @param wan one region per datacenter, as `epoxy dev --wan` takes them; null for none
+ * @param program the `epoxy` script of the build to run
  */
 export async function startBenchCluster(
   datacenters: number,
   port: number,
   wan: string | null = null,
   store: StoreKind = "redis",
+  program: string = launcher,
 ): Promise<BenchCluster> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-bench-"));
   const args = ["dev", "--json", "--datacenters", String(datacenters), "--port", String(port), "--data", folder, "--store", store];
   if (wan !== null) args.push("--wan", wan);
-  const child = spawn(process.execPath, [launcher, ...args], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "pipe", "inherit"] });
   const ended = new Promise<void>((resolve) => child.once("exit", () => resolve()));
   const watchdog = createWatchdog();
   if (child.pid !== undefined) watchdog.add(child.pid);
@@ -72,6 +76,8 @@ export async function startBenchCluster(
     store,
     storeUrls: all.map((each) => each.store),
     servers,
+    workers: all.flatMap((each) => each.pids.worker),
+    databases,
     cpuSeconds: () => (store === "redis" ? cpuSecondsOf([...servers, ...databases], []) : cpuSecondsOf(servers, databases)),
     async peerBytes() {
       const each = await Promise.all(all.map(async ({ api }) => peerBytesIn(await (await fetch(`${api}/metrics`)).text())));

@@ -103,7 +103,7 @@ export const METRICS = {
   },
   epoxy_peer_transport_total: {
     type: "counter",
-    help: "Messages sent to peers, by transport. Large messages are always posted; the others only while no stream is open.",
+    help: "Messages sent to peers, by transport. Large messages and some heartbeats are posted; the others only while no stream is open.",
     labels: ["peer", "via"],
   },
   epoxy_peer_envelope_requests: { type: "histogram", help: "Requests in one message to a peer.", labels: [], buckets: COUNTS },

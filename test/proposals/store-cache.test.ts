@@ -140,8 +140,8 @@ test("a record of many short values counts by its size in memory, not in storage
     const write = instance(1, position) as Extract<Write, { kind: "instance" }>;
     await store.transact(putAll({ ...write, record: { ...(write.record as InstanceRecord), initPayload, initDeps: NO_DEPS } }));
   }
-  // 3.2 MB each in 256 MiB, though 100 of them are encoded in 5.
-  assert.ok(store.stats().cached <= 85, `${store.stats().cached}`);
+  // 3.2 MB each in 64 MiB, though 100 of them are encoded in 5.
+  assert.ok(store.stats().cached <= 22, `${store.stats().cached}`);
 });
 
 test("members of the open set sort as ids do", () => {

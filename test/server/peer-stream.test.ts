@@ -15,6 +15,7 @@ import { createWanDelays } from "../../server/peers/wan.ts";
 import { steadyClock } from "../support/steady-clock.ts";
 import { until } from "../support/steady-cluster.ts";
 import { startTcpRelay } from "../support/tcp-relay.ts";
+import { requestExamples } from "../support/wire-examples.ts";
 import { fakePeerDeps, fakeReport } from "./fake-replica.ts";
 import {
   header,
@@ -254,4 +255,52 @@ test("a server with many requests in flight gets more streams, and losing them a
   // The first pause. Four failures would be followed by one of eight seconds.
   nowMs += 1_000;
   await untilStreamed(both);
+});
+
+describe("heartbeats", () => {
+  /** The sender's monotonic clock moves only by the half second before each heartbeat. */
+  async function beating(t: TestContext, before = async (_request: PeerRequest) => {}) {
+    const time = { nowMs: 0, wrongMs: 0 };
+    const clock = { ...steadyClock, monotonicMs: () => time.nowMs, wallMs: () => Date.now() + time.wrongMs };
+    const handle = ({ requests }) => before(requests[0]).then(() => replyEnvelope(requests.map(respond)));
+    const both = await streamed(t, { handle, app: { secrets: [secret] }, peers: { secrets: [secret], clock } });
+    async function beats(count: number): Promise<string[]> {
+      const outcomes = [];
+      for (let i = 0; i < count; i++) {
+        time.nowMs += 500;
+        const sent = postsDuring(both, () => both.peers.request(two, requestExamples.sync, options));
+        outcomes.push(await sent.then((posts) => (posts === 0 ? "stream" : "post")).catch(({ status }) => status));
+      }
+      return outcomes;
+    }
+    return { ...both, time, beats };
+  }
+  const seven = Array(7).fill("stream");
+
+  test("use an idle stream, and a wrong clock is refused within four seconds and until it is corrected", async (t) => {
+    const { beats, time } = await beating(t);
+    assert.deepEqual(await beats(9), ["post", ...seven, "post"]);
+    time.wrongMs = 10 * fixedLimits.clocksDifferMs;
+    assert.deepEqual(await beats(9), [...seven, 401, 401]);
+    time.wrongMs = 0;
+    assert.deepEqual(await beats(2), ["post", "stream"]);
+  });
+
+  test("are posted after a failure, and while another message is in flight", async (t) => {
+    let before = async (_request: PeerRequest) => {};
+    const { beats, peers } = await beating(t, (request) => before(request));
+    await beats(1);
+    before = () => Promise.reject(new EpoxyError("notReady", "starting"));
+    assert.deepEqual(await beats(1), [503]);
+    let release = null;
+    before = async ({ kind }) => {
+      if (kind !== "sync") await new Promise((resolve) => (release = resolve));
+    };
+    assert.deepEqual(await beats(2), ["post", "stream"]);
+    const slow = peers.request(two, small, options);
+    await until("the other message has arrived", () => release !== null);
+    assert.deepEqual(await beats(1), ["post"]);
+    release();
+    await slow;
+  });
 });

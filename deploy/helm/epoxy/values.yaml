@@ -41,7 +41,7 @@ requireClientCertificates: false
 extraEnv: []
 # For the server and the worker together.
 resources:
-  requests: { cpu: 500m, memory: 512Mi }
+  requests: { cpu: 500m, memory: 768Mi }
   limits: { memory: 2Gi }
 
 # valkey: a Valkey in the pod. postgres: the database whose URL is the key `store-url` of the Secret.
