@@ -6,15 +6,12 @@ const MIB = 1024 * 1024;
 const LARGE_HEAP_BYTES = 2048 * MIB;
 /** V8 scales the semi-space with the heap limit, so a smaller heap keeps its default. */
 const SMALL_HEAP_BYTES = 512 * MIB;
-/** The young generation of each thread takes three times this. The units in deploy/systemd repeat these sizes. */
-const SEMI_SPACE_MIB = { server: 16, worker: 2 } as const;
+/** The young generation of each thread takes three times this. The units in deploy/systemd repeat it. */
+const SEMI_SPACE_MIB = 16;
 
 /** For the command line of a child that inherits this process's options. It omits what the user has set, which it would override. */
-export function v8FlagsOf(role: keyof typeof SEMI_SPACE_MIB): string[] {
-  if (role === "worker") return semiSpaceFlags(SEMI_SPACE_MIB.worker);
-  // The default is at most 16 MiB up to Node 22, and 64 MiB in Node 24.
-  const hasLargeDefault = Number.parseInt(process.versions.node, 10) > 22;
-  return [...(hasLargeDefault ? semiSpaceFlags(SEMI_SPACE_MIB.server) : []), ...heapGrowthFlags()];
+export function v8FlagsOf(role: "server" | "worker"): string[] {
+  return [...semiSpaceFlags(), ...(role === "server" ? heapGrowthFlags() : [])];
 }
 
 /** For a server without a supervisor, since NODE_OPTIONS does not allow this flag. V8 reads it at each full collection. */
@@ -26,10 +23,12 @@ function heapGrowthFlags(): string[] {
   return isSet("heap-growing-percent") || getHeapStatistics().heap_size_limit < LARGE_HEAP_BYTES ? [] : ["--heap-growing-percent=100"];
 }
 
-function semiSpaceFlags(mebibytes: number): string[] {
+function semiSpaceFlags(): string[] {
+  // The default is at most 16 MiB up to Node 22, and 64 MiB in Node 24.
+  if (Number.parseInt(process.versions.node, 10) <= 22) return [];
   // V8 derives the semi-space from --max-heap-size, and aborts if the old space is given too.
   const isChosen = isSet("semi-space-size") || isSet("max-heap-size");
-  return isChosen || getHeapStatistics().heap_size_limit < SMALL_HEAP_BYTES ? [] : [`--max-semi-space-size=${mebibytes}`];
+  return isChosen || getHeapStatistics().heap_size_limit < SMALL_HEAP_BYTES ? [] : [`--max-semi-space-size=${SEMI_SPACE_MIB}`];
 }
 
 function isSet(name: string): boolean {

@@ -38,10 +38,10 @@ function growth(flags, options, script = "") {
 }
 
 test("a supervised server and worker have small young generations, as have those of the separate systemd units", () => {
-  for (const [role, mebibytes] of Object.entries({ server: 16, worker: 2 })) {
-    assert.ok(semiSpaceMiB(flagsOf(role, [], largeHeap), largeHeap) <= mebibytes, role);
+  for (const role of ["server", "worker"]) {
+    assert.ok(semiSpaceMiB(flagsOf(role, [], largeHeap), largeHeap) <= 16, role);
     const [, options] = /^Environment=NODE_OPTIONS=(.*)/m.exec(textOf(`deploy/systemd/epoxy-${role}.service`));
-    assert.equal(semiSpaceMiB([largeHeap], options), mebibytes);
+    assert.equal(semiSpaceMiB([largeHeap], options), 16);
   }
 });
 
