@@ -140,7 +140,7 @@ story("step 3: nothing is truncated until a slow quorum has activated the next e
   await s.until("1 activates", () => s.mirror(1).replica.epoch > epochs);
   s.isolate(2);
   for (const end of ends) end();
-  await s.pass(6_000);
+  await s.pass(16_000);
   assert.equal(s.mirror(2).replica.epoch, epochs);
   s.cluster.network.healAll();
   s.isolate(2);
@@ -240,9 +240,12 @@ story(
 story("step 7: a resynced voter has the instances that the other survivor lacks", async (s) => {
   await s.leaveBehind(3);
   const end = s.refuse(2, ({ kind }) => /commit/i.test(kind));
+  s.cluster.network.healAll();
+  await s.until("3 resyncs", () => s.mirror(3).progress === null);
+  s.isolate(3);
   await s.put(1, "last");
   s.isolate(2);
-  await s.pass(3_000);
+  await s.pass(5_000);
   s.cluster.network.healAll();
   s.isolate(2);
   await s.until("3 is back", () => s.mirror(3).replica.epoch === s.ledger.chain.length);
