@@ -14,7 +14,6 @@ import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { PauseDetector } from "./pauses.ts";
 import type { ProgressCache } from "./progress-cache.ts";
-import type { Readiness } from "./readiness.ts";
 import type { Unexecuted } from "./unexecuted.ts";
 import type { VotingGuard } from "./voting-guard.ts";
 import type { Waiters } from "./waiters.ts";
@@ -32,6 +31,18 @@ export type Upcalls = {
   readonly enterNewestEpoch: () => Promise<void>;
   /** Whether the peer has executed the instance, and has replied that it has no record of it (sync/fetch.ts). */
   readonly peerLacks: (peer: ReplicaId, id: InstanceId) => boolean;
+};
+
+/** Whether this process has caught up after an absence. readiness.ts implements it with the queries below. */
+export type Readiness = {
+  /** Must be called about once a second after the identity is loaded, because a longer gap counts as a pause. */
+  tick(): void;
+  /** Records that a peer has replied to the sync that was sent at `sentMs`. */
+  recordSync(peer: ReplicaId, sentMs: number): void;
+  /** How many of the missed instances are not executed yet. 0 once caught up, and null until a quorum has reported its progress. */
+  backlog(): number | null;
+  /** The same for an absence that is already detected, and otherwise 0. It is cheap enough for every request. */
+  knownBacklog(): number;
 };
 
 /**

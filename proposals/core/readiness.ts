@@ -6,19 +6,8 @@ import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
-import { type Context, currentLink, respondedSince } from "./context.ts";
+import { type Context, currentLink, type Readiness, respondedSince } from "./context.ts";
 import { isReceivingSnapshot } from "./identity-cache.ts";
-
-export type Readiness = {
-  /** Must be called about once a second after the identity is loaded, because a longer gap counts as a pause. */
-  tick(): void;
-  /** Records that a peer has replied to the sync that was sent at `sentMs`. */
-  recordSync(peer: ReplicaId, sentMs: number): void;
-  /** How many of the missed instances are not executed yet. 0 once caught up, and null until a quorum has reported its progress. */
-  backlog(): number | null;
-  /** The same for an absence that is already detected, and otherwise 0. It is cheap enough for every request. */
-  knownBacklog(): number;
-};
 
 type CatchUp = {
   /** Replies to earlier syncs are stale. After a pause they may still be in a socket's buffer. */
