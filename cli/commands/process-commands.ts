@@ -24,7 +24,7 @@ function withSettings(command: Command): Command {
     .option("--store <url>", "this datacenter's Redis or PostgreSQL: redis://… or postgres://… (or EPOXY_STORE)")
     .option("--redis <url>", "like --store, for Redis only (or EPOXY_REDIS, or REDIS_URL)")
     .option("--failover <mode>", "PostgreSQL: accept a promoted standby; synchronous or storage (default: refuse it)")
-    .option("--store-capacity <size>", "the space for the store, such as 50GiB, for alerts (default: the maxmemory of Redis)")
+    .option("--store-capacity <size>", "the store's space, such as 50GiB, for alerts and the log (default: Redis's maxmemory)")
     .option("--temporal <host:port>", "this datacenter's Temporal (or TEMPORAL_ADDRESS)")
     .option("--temporal-namespace <name>", "its namespace (or TEMPORAL_NAMESPACE)")
     .option("--config <file>", "a JSON file with the same settings")

@@ -4,6 +4,7 @@ import type { Rng } from "../../../sim/random.ts";
 import { type ConsulPlan, consulActors } from "./consul/actors.ts";
 import { prepareRestores } from "./consul/restores.ts";
 import { injectFaults, injectGatewayFaults } from "./faults.ts";
+import { injectOutage } from "./outage.ts";
 import type { Gateways, Stack } from "./stack.ts";
 import { backups, checkRestored } from "./workload/backups.ts";
 import { boundedReads } from "./workload/bounded-reads.ts";
@@ -27,6 +28,8 @@ export type Plan = ConsulPlan & {
   readonly longPartition: boolean;
   /** How often the first round's backup is restored. */
   readonly restores: number;
+  /** Whether a last round has a long outage, with stores of limited capacity. It needs the three original voters. */
+  readonly outage: boolean;
   /** Actors that only one implementation of the stack can run. */
   readonly extraActors?: Readonly<Record<string, Actor>>;
 };
@@ -39,11 +42,15 @@ type Round = Pick<Plan, "extraActors"> & {
   readonly keepBackup: (backup: Uint8Array) => void;
   /** How many standbys wait, each for a key of its own. Default: one. */
   readonly standbys?: number;
+  /** The factor by which the actors' pauses are longer. Default: 1. */
+  readonly slowdown?: number;
   /** The workload runs until this ends, or calls `stop`. */
   readonly during: (stop: () => void) => Promise<void>;
 };
 
 const RESTORED_ROUND_MS = 1_500;
+/** The round of an outage is much longer than the others, and its histories must stay small enough to check. */
+const OUTAGE_SLOWDOWN = 5;
 /** Time for a resumed server to process the requests that queued up, before the final checks. */
 const DRAIN_MS = 500;
 
@@ -83,6 +90,21 @@ async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan)
     await runRound(stack, rng.fork(`round ${round}`), { prefix, clients, holdings, lock, keepBackup, during, standbys, extraActors });
     await Promise.all(clients.map((client) => client.close()));
   }
+  if (!plan.outage) return;
+  const [clients, prefix] = [connectAll(stack), `${plan.prefix}outage/`];
+  const during = () => injectOutage(stack, rng.fork("outage"), prefix);
+  const extraActors = { ...plan.extraActors, ...consulActors(gateways, {}) };
+  await runRound(stack, rng.fork("outage round"), {
+    prefix,
+    clients,
+    holdings,
+    lock,
+    keepBackup() {},
+    during,
+    slowdown: OUTAGE_SLOWDOWN,
+    extraActors,
+  });
+  await Promise.all(clients.map((client) => client.close()));
 }
 
 /** A client for each datacenter. */
@@ -93,7 +115,7 @@ export function connectAll(stack: Stack): Client[] {
 export async function runRound(
   stack: Stack,
   rng: Rng,
-  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, extraActors }: Round,
+  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, slowdown = 1, extraActors }: Round,
 ): Promise<void> {
   const actors: Record<string, Actor> = {
     ...{ history, outcomes, prefixes, bulk, watchers, leases },
@@ -112,7 +134,7 @@ export async function runRound(
   const running = Object.entries(actors).map(([name, actor]) => {
     const own = rng.fork(name);
     const rest = async (msMax: number) => {
-      await stack.runtime.sleep(msMax * own.next(), [stop.signal]);
+      await stack.runtime.sleep(slowdown * msMax * own.next(), [stop.signal]);
       return !stop.signal.aborted;
     };
     return actor({ stack, rng: own, prefix: `${prefix}${name}/`, stopped: stop.signal, client: () => own.pick(clients), rest });

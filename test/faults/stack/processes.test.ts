@@ -14,6 +14,7 @@ test("the whole stack keeps its promises under faults and across a restore", { t
     await runOnProcesses(cluster, 1, tally.count, {
       faultsMs: 3_000,
       longPartition: false,
+      outage: false,
       restores: 1,
       losesDisk: false,
       expiresSession: false,

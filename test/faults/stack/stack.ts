@@ -14,7 +14,23 @@ export type Gateways = {
   stop(): Promise<void>;
 };
 
+/** What an outage with stores of limited capacity needs (outage.ts). */
+export type Storage = {
+  /** The size of the values with which the log is filled. */
+  readonly fillerBytes: number;
+  /** Gives every store a capacity that leaves it this much free space. Null removes the limits. */
+  limit(freeBytes: number | null): Promise<void>;
+  /** Makes the store full until the next `limit`. False for PostgreSQL, whose capacity refuses no write. */
+  fill(datacenter: number): Promise<boolean>;
+  /** Resolves with the function that ends the outage. */
+  takeDown(datacenter: number, kind: "partition" | "crash"): Promise<() => void>;
+  /** The epoch is 0 during a snapshot transfer. Rejects while the server is down. */
+  stateOf(datacenter: number): Promise<{ readonly epoch: number; readonly isReady: boolean }>;
+  hasPruned(datacenter: number, instance: string): Promise<boolean>;
+};
+
 export type Stack = {
+  readonly storage: Storage;
   readonly runtime: Runtime;
   /** The size of the values that the workload writes in bulk, and how many it writes below one prefix. */
   readonly bulk: { readonly valueBytes: number; readonly keys: number };

@@ -12,6 +12,8 @@ export type Stores = {
   databaseOf(datacenter: number): Database | null;
   /** Gives each datacenter the store of the next one, from the next start of its processes. All stores must be empty. */
   rotate(): void;
+  /** The `storeCapacity` of the datacenter's processes, from their next start. */
+  setCapacity(datacenter: number, bytes: number | null): void;
   stop(): Promise<void>;
 };
 
@@ -40,6 +42,7 @@ export async function startStores(kinds: readonly StoreKind[], failpoints: strin
   return {
     kindOf: (datacenter) => kinds[indexOf(datacenter)] ?? "redis",
     databaseOf,
+    setCapacity: (datacenter, bytes) => writeFileSync(join(failpoints, `dc-${datacenter}.capacity`), `${bytes ?? ""}`),
     rotate() {
       first++;
       assign();

@@ -27,6 +27,7 @@ export async function runOnProcesses(
     longPartition: rng.chance(0.1),
     restores: rng.chance(0.25) ? rng.between(1, 2) : 0,
     expiresSession: rng.fork("sessions").chance(0.5),
+    outage: createRng(`outage ${seed}`).chance(0.4),
     reachesLimits: true,
     extraActors: { consoleViews, watchHandler: watchHandler(cluster) },
   };

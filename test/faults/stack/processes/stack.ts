@@ -17,6 +17,7 @@ import { type Injection, injectDatabaseFaults, killDatabase } from "./database-f
 import { startGateways } from "./gateways.ts";
 import { importer } from "./imports.ts";
 import { loseDiskAndRejoin, restore, untilSettled } from "./recoveries.ts";
+import { createStorage } from "./storage.ts";
 import { checkStores } from "./stores.ts";
 
 /** Guards against a hang only. */
@@ -49,6 +50,7 @@ export function createProcessStack(
   const stack: Stack = {
     ...report,
     runtime: systemRuntime,
+    storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) =>
       assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),

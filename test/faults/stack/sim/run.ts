@@ -19,6 +19,8 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   const isLarge = rng.chance(0.1);
   const changes = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const losses = changes > 0 && rng.chance(0.3) ? 1 : 0;
+  // The limits of a run with large values are too small for the values that fill the log.
+  const outage = world.rng.fork("outages").chance(0.15) && changes === 0 && !isLarge;
   const shape: Shape = {
     servers: rng.chance(0.25) ? 2 : 1,
     encodes: isLarge,
@@ -33,7 +35,7 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   };
   const restores = rng.chance(0.1) ? rng.between(1, 2) : 0;
   const expiresSession = world.rng.fork("sessions").chance(0.25);
-  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores, expiresSession };
+  const plan = { prefix: "", faultsMs: rng.pick([1_000, 2_000, 5_000]), longPartition: rng.chance(0.04), restores, expiresSession, outage };
   world.trace.line([], () => JSON.stringify({ shape, plan }));
   const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge, daysPass: shape.purgesTombstones });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;

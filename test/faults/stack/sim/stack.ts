@@ -17,6 +17,7 @@ import { createAgent } from "./agent.ts";
 import { startGateways } from "./gateways.ts";
 import { createRuntime } from "./runtime.ts";
 import { createServers, type Servers } from "./servers.ts";
+import { createStorage } from "./storage.ts";
 
 export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMax"> &
   Pick<Stack, "bulk" | "count" | "purgesTombstones"> & {
@@ -55,6 +56,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   return {
     ...{ runtime, servers, form, bulk: shape.bulk, purgesTombstones: shape.purgesTombstones, cluster: () => cluster },
     ...faultsOf(world, { servers, datacenterAt, cluster: () => cluster }),
+    storage: createStorage(world, () => cluster),
     isPurgeHeldUp: () =>
       [...observer.ledger.mirrors.values()].some(
         ({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),

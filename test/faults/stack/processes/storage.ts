@@ -1,0 +1,56 @@
+/** The capacities of real stores, and outages without a fixed length. */
+import { redisUrl } from "../../../../cli/dev/layout.ts";
+import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
+import { inspectStore } from "../../../../server/store/open.ts";
+import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
+import type { TortureCluster } from "../../torture/cluster.ts";
+import type { Storage } from "../stack.ts";
+import { COMMAND_MS } from "./epoxy.ts";
+import { storeUrl } from "./stores.ts";
+
+export function createStorage(cluster: TortureCluster): Storage {
+  const hasRedis = (datacenter: number) => cluster.stores.kindOf(datacenter) === "redis";
+  const usedBytes = async (datacenter: number) => (await inspectStore(storeUrl(cluster, datacenter), hangTimeoutMs)).usedBytes();
+  const setMaxmemory = async (datacenter: number, bytes: number) => {
+    const redis = inspectRedis(redisUrl(cluster.place(datacenter)), hangTimeoutMs);
+    await eventually("Redis is up", hangTimeoutMs, redis.isReady);
+    await redis.call("CONFIG", "SET", "maxmemory", `${bytes}`);
+  };
+  /** A server reads `storeCapacity` only when it starts. */
+  const restartWith = async (datacenter: number, capacityBytes: number | null) => {
+    cluster.stores.setCapacity(datacenter, capacityBytes);
+    await cluster.stop(datacenter, "server");
+    cluster.start(datacenter, "server");
+    await cluster.untilReady(COMMAND_MS, [datacenter]);
+  };
+  return {
+    fillerBytes: 256 * 1024,
+    async limit(freeBytes) {
+      const capacityOf = async (datacenter: number) => (freeBytes === null ? null : (await usedBytes(datacenter)) + freeBytes);
+      for (const each of cluster.datacenters) if (hasRedis(each)) await setMaxmemory(each, (await capacityOf(each)) ?? 0);
+      for (const each of cluster.datacenters) if (!hasRedis(each)) await restartWith(each, await capacityOf(each));
+      await cluster.untilReady(COMMAND_MS);
+    },
+    async fill(datacenter) {
+      if (hasRedis(datacenter)) await setMaxmemory(datacenter, 1);
+      return hasRedis(datacenter);
+    },
+    async takeDown(datacenter, kind) {
+      if (kind === "crash") {
+        await cluster.kill(datacenter, "server", "worker");
+        return () => cluster.start(datacenter, "server", "worker");
+      }
+      for (const other of cluster.datacenters.filter((each) => each !== datacenter)) {
+        cluster.links.partition(datacenter, other, "silent");
+        cluster.links.partition(other, datacenter, "silent");
+      }
+      return () => cluster.links.heal();
+    },
+    async stateOf(datacenter) {
+      const { text } = await cluster.api(datacenter).request("GET", "/metrics", { timeoutMs: hangTimeoutMs });
+      return { epoch: Number(/^epoxy_epoch (\d+)$/m.exec(text)?.[1]), isReady: /^epoxy_ready 1$/m.test(text) };
+    },
+    hasPruned: async (datacenter, instance) =>
+      (await cluster.api(datacenter).request("GET", `/v1/instances/${instance}`, { timeoutMs: hangTimeoutMs })).status === 404,
+  };
+}
