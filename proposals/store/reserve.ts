@@ -1,5 +1,5 @@
 /**
- * Admission control for a full store (README.md, "A full store"). Freeing space takes writes: the log is pruned only after its instances
+ * Admission control for a full store (proposals/store/README.md, "A full store"). Freeing space takes writes: the log is pruned only after its instances
  * are committed and executed, and the progress is stored. So those writes may exceed the database's limit, by a bounded reserve.
  */
 import { EpoxyError } from "../../protocol/errors.ts";

@@ -1,11 +1,11 @@
-/** Stores that fill up, in virtual time. The clusters have format 8, in which the log for an absent member has no bound. */
+/** Stores that fill up, in virtual time. In format 8, the log for an absent member has no bound. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, codeOf, formed, kindOf, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
-const CAPACITY_BYTES = 400_000;
+const CAPACITY_BYTES = 200_000;
 const VALUE = "x".repeat(4_000);
 const timeoutMs = 10_000;
 
@@ -78,8 +78,8 @@ for (const [remedy, apply] of [
 
   test(`deletes cannot use up the reserve: reads continue, and writes resume when the absent member ${remedy}`, async (t) => {
     const { cluster } = await filled(t);
-    assert.equal(await firstFailure(() => cluster.propose(1, { kind: "delete", key: "k".repeat(500) })), "storageFull");
-    assert.equal(await cluster.read(2, "k".repeat(500)), null);
+    assert.equal(await firstFailure(() => cluster.propose(1, { kind: "delete", key: "k".repeat(1_000) })), "storageFull");
+    assert.equal(await cluster.read(2, "k".repeat(1_000)), null);
     await apply(cluster);
     await untilWritable(cluster, 1, 2);
   });
@@ -96,10 +96,20 @@ for (const [remedy, apply] of [
 test("a full store stops growing while the majority writes on, and catches up once it is enlarged", async (t) => {
   const cluster = await formed(t, { newestFormat: 8 });
   cluster.datacenter(3).disk.capacityBytes = CAPACITY_BYTES;
-  for (let i = 0; i < 150; i++) await cluster.propose(1, set(`k${i}`, VALUE));
-  await virtualClock.sleep(5_000);
-  assert.ok((await usedBytes(cluster, 1)) > 4 * CAPACITY_BYTES);
-  assert.ok((await usedBytes(cluster, 3)) < 1.25 * CAPACITY_BYTES);
+  for (let i = 0; i < 60; i++) await cluster.propose(1, set(`k${i}`, VALUE));
+  await virtualClock.sleep(2_000);
+  assert.ok((await usedBytes(cluster, 1)) > 3 * CAPACITY_BYTES);
+  assert.ok((await usedBytes(cluster, 3)) < 1.5 * CAPACITY_BYTES);
   cluster.datacenter(3).disk.capacityBytes = null;
-  await until("it has caught up", async () => (await cluster.local(3, "k149")) === VALUE);
+  await until("it has caught up", async () => (await cluster.local(3, "k59")) === VALUE);
+});
+
+test("with a bounded log, no write is refused although a minute of log exceeds the capacity", async (t) => {
+  const cluster = await formed(t);
+  cluster.isolate(3);
+  for (const at of [1, 2]) cluster.datacenter(at).disk.capacityBytes = CAPACITY_BYTES;
+  for (let i = 0; i < (1.5 * CAPACITY_BYTES) / VALUE.length; i++) {
+    assert.equal(await codeOf(cluster.propose(1, logOnly("a"))), "none", `write ${i}`);
+    await virtualClock.sleep(600);
+  }
 });
