@@ -5,7 +5,7 @@ import { systemClock } from "./clock.ts";
 import type { Components } from "./components.ts";
 import { countWorkers } from "./console/has-worker.ts";
 import type { AppDeps } from "./http/app-deps.ts";
-import { startContentsSampler } from "./store/contents.ts";
+import { createContentsEstimator } from "./store/contents.ts";
 import { startSampler } from "./store/sampler.ts";
 import { addIdentityGauges } from "./telemetry/identity-gauges.ts";
 import { addWorkerGauges } from "./telemetry/metrics.ts";
@@ -18,27 +18,27 @@ export function exportServerMetrics(components: Components, signal: AbortSignal)
   const { settings, limits, replica, store, safetyCheck, metrics, log } = components;
   const deps = { clock: systemClock, log, signal };
   const { countKeys } = store;
-  const usage = startSampler(deps, { what: "the size of the store", isScan: false, measure: store.usage });
+  const contents = createContentsEstimator({ ...deps, store, tombstoneBytes: () => replica.report().deletedKeys?.bytes ?? null });
+  const measureUsage = async () => {
+    const usage = await store.usage();
+    await contents.update(usage.usedBytes);
+    return usage;
+  };
   let watchers = 0;
   exportIdentity(components, "server");
   addServerGauges(metrics.registry, {
     limits,
     report: () => replica.report(),
     storeTakesWrites: () => store.reachable() && safetyCheck.full() === null,
-    usage,
+    usage: startSampler(deps, { what: "the size of the store", isScan: false, measure: measureUsage }),
     keys: countKeys === undefined ? () => null : startSampler(deps, { what: "the number of keys", isScan: true, measure: countKeys }),
     capacityBytes: settings.storeCapacity,
     workers: () => countWorkers(replica.report().processes),
     watchers: () => watchers,
     lastBackupMs: startSampler(deps, { what: "the time of the last backup", isScan: false, measure: () => readLastBackupMs(store) }),
   });
-  const contents = startContentsSampler(deps, {
-    store,
-    usedBytes: () => usage()?.usedBytes ?? null,
-    tombstoneBytes: () => replica.report().deletedKeys?.bytes ?? null,
-  });
   const replication = trackReplication({ ...deps, store, report: () => replica.report() });
-  const outlook = () => ({ contents: contents(), replication: replication() });
+  const outlook = () => ({ contents: contents.latest(), replication: replication() });
   addOutlookGauges(metrics.registry, outlook);
   return {
     outlook,

@@ -1,36 +1,43 @@
 /** What fills the store, in estimated bytes. */
+
+import type { Clock, Logger } from "../../proposals/ports.ts";
 import type { DatabaseStore, SampledContents } from "../../proposals/store/database.ts";
 import type { StoreContents } from "../telemetry/outlook.ts";
-import { type SamplerDeps, startSampler } from "./sampler.ts";
 
 /** A sample is reused until the size of the store has changed by this share, or it has this age. So an idle store is rarely sampled. */
 const CHANGED_SHARE = 0.01;
 const CHANGED_BYTES_MIN = 256 * 1024;
 const AGE_MS_MAX = 10 * 60_000;
 
-type Sources = {
-  readonly store: Pick<DatabaseStore, "usage" | "sampleContents">;
-  /** The last measurements, from memory. */
-  readonly usedBytes: () => number | null;
+type Deps = {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly log: Logger;
+  readonly store: Pick<DatabaseStore, "sampleContents">;
   readonly tombstoneBytes: () => number | null;
 };
 type Sample = { readonly atMs: number; readonly usedBytes: number; readonly contents: SampledContents };
 
-/** @returns a function that returns the last estimate, or null before the first */
-export function startContentsSampler(deps: SamplerDeps, { store, usedBytes, tombstoneBytes }: Sources): () => StoreContents | null {
+export type ContentsEstimator = {
+  /** Call it with each measurement of the store's size, so that the parts add up to that size. Never rejects. */
+  update(usedBytes: number): Promise<void>;
+  /** Null until a sample has succeeded. */
+  latest(): StoreContents | null;
+};
+
+export function createContentsEstimator({ clock, log, store, tombstoneBytes }: Deps): ContentsEstimator {
   let last: Sample | null = null;
-  const isCurrent = (sample: Sample) =>
-    deps.clock.monotonicMs() - sample.atMs < AGE_MS_MAX &&
-    Math.abs((usedBytes() ?? 0) - sample.usedBytes) < Math.max(CHANGED_SHARE * sample.usedBytes, CHANGED_BYTES_MIN);
-  const measure = async (): Promise<Sample> => {
-    if (last === null || !isCurrent(last))
-      last = { atMs: deps.clock.monotonicMs(), usedBytes: (await store.usage()).usedBytes, contents: await store.sampleContents() };
-    return last;
-  };
-  const latest = startSampler(deps, { what: "the contents of the store", isScan: true, measure });
-  return () => {
-    const sample = latest();
-    return sample === null ? null : withValues(sample, tombstoneBytes());
+  return {
+    async update(usedBytes) {
+      const atMs = clock.monotonicMs();
+      const toleranceBytes = Math.max(CHANGED_SHARE * usedBytes, CHANGED_BYTES_MIN);
+      if (last !== null && atMs - last.atMs < AGE_MS_MAX && Math.abs(usedBytes - last.usedBytes) < toleranceBytes) return;
+      try {
+        last = { atMs, usedBytes, contents: await store.sampleContents() };
+      } catch (error) {
+        log.debug({ error: String(error) }, "the contents of the store could not be sampled; the metrics keep the last value");
+      }
+    },
+    latest: () => (last === null ? null : withValues(last, tombstoneBytes())),
   };
 }
 

@@ -4,7 +4,7 @@ import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
 import { describeLag, isFallingBehind, lagOf } from "../../health/lag.ts";
 import { createStop } from "../../proposals/stop.ts";
-import { startContentsSampler } from "../../server/store/contents.ts";
+import { createContentsEstimator } from "../../server/store/contents.ts";
 import { addOutlookGauges } from "../../server/telemetry/outlook.ts";
 import { trackReplication } from "../../server/telemetry/replication.ts";
 import { noLog } from "../support/log.ts";
@@ -94,21 +94,18 @@ test("the end of a snapshot is predicted", async (t) => {
   await until("it no longer lags", () => lag(3) === null);
 });
 
-test("an idle store is sampled every ten minutes and a growing one at once, and the parts add up to its size", async (t) => {
-  const stop = createStop();
-  t.after(() => stop.abort());
-  let [usedBytes, samples] = [10e6, 0];
+test("an idle store is sampled every ten minutes and a growing one at once, and the parts add up to its size", async () => {
+  let samples = 0;
   const parts = { log: 4e6, changeStream: 2e6, idempotency: 1e6, overhead: 0 };
   const sampleContents = async () => {
     samples++;
     return parts;
   };
-  const sources = { store: { usage: async () => ({ usedBytes }), sampleContents }, usedBytes: () => usedBytes, tombstoneBytes: () => 1e6 };
-  const contents = startContentsSampler({ clock, log: noLog, signal: stop.signal }, sources);
-  await clock.sleep(15 * 60_000);
+  const { update, latest: contents } = createContentsEstimator({ clock, log: noLog, store: { sampleContents }, tombstoneBytes: () => 1e6 });
+  for (let minute = 0; minute < 15; minute++) await update(10e6).then(() => clock.sleep(60_000));
   assert.deepEqual([samples, contents()], [2, { values: 2e6, tombstones: 1e6, ...parts }]);
-  for (usedBytes of [20e6, 4e6]) {
-    await clock.sleep(16_000);
+  for (const usedBytes of [20e6, 4e6]) {
+    await update(usedBytes);
     assert.equal(
       Object.values(contents()).reduce((sum, bytes) => sum + bytes),
       usedBytes,

@@ -3,13 +3,12 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { type TestContext, test } from "node:test";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
-import { createStop } from "../../proposals/stop.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { refOfName } from "../../proposals/store/keys.ts";
 import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
 import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
 import { systemClock } from "../../server/clock.ts";
-import { startContentsSampler } from "../../server/store/contents.ts";
+import { createContentsEstimator } from "../../server/store/contents.ts";
 import { openStore } from "../../server/store/open.ts";
 import { put, putAll } from "../proposals/store-harness.ts";
 import { noCitus, startCitus } from "../support/citus.ts";
@@ -18,7 +17,7 @@ import { startPostgres } from "../support/postgres.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
-import { hangTimeoutMs, until } from "../support/wait.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 import { changeExample } from "../support/wire-examples.ts";
 
 const { instance } = changeExample;
@@ -69,14 +68,11 @@ async function recordLog(): Promise<object[]> {
 const log = await recordLog();
 
 async function estimate(store: DatabaseStore) {
-  const stop = createStop();
   const tombstones = await store.tombstones.count();
-  const sources = { store, usedBytes: () => null, tombstoneBytes: () => tombstones?.bytes ?? null };
-  const failures = [];
-  const latest = startContentsSampler({ clock: systemClock, log: { debug: (why) => failures.push(why) }, signal: stop.signal }, sources);
-  await until("the first sample ends", () => latest() !== null || failures.length > 0).finally(stop.abort);
-  assert.deepEqual(failures, []);
-  return latest();
+  const log = { debug: ({ error }) => assert.fail(error) };
+  const estimator = createContentsEstimator({ clock: systemClock, log, store, tombstoneBytes: () => tombstones?.bytes ?? null });
+  await estimator.update((await store.usage()).usedBytes);
+  return estimator.latest();
 }
 
 /** Adds one kind of content after the other. In the end, each estimate must be within a third of what its kind made the store grow. */
