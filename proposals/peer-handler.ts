@@ -2,6 +2,7 @@
 
 import { readIndex, readOpen, stepAcceptor } from "../protocol/acceptor.ts";
 import { Contradiction, unreachable } from "../protocol/assert.ts";
+import { linksAfter } from "../protocol/chain.ts";
 import { parseEndPosition } from "../protocol/epoch-end.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { instanceName } from "../protocol/ids.ts";
@@ -160,7 +161,7 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
       await learnChain(ctx, request.links);
       return { kind: "ok" };
     case "fetchConfig":
-      return { kind: "config", links: ctx.identity.chain.filter((link) => link.epoch > request.afterEpoch) };
+      return { kind: "config", links: linksAfter(ctx.identity.chain, request.afterEpoch) };
     case "freeze":
       return ctx.votingGuard.suspension() === null ? handleFreeze(ctx, request.epoch) : noVote(ctx);
     case "closePrepare":

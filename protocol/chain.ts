@@ -12,6 +12,8 @@ import type { ChainLink, Epoch, Members, Progress, ReplicaId, ReplicaState, Sett
 export type Hash = (text: string) => string;
 export type Chain = readonly ChainLink[];
 
+export const PAGE_LINKS_MAX = 32;
+
 /** Epoch 1: one voter, nothing settled. */
 export function genesisLink(
   { voter, members, format }: { readonly voter: ReplicaId; readonly members: Members; readonly format: number },
@@ -109,6 +111,11 @@ export function notNext(last: ChainLink | null, link: ChainLink): string | null 
 
 export function linkOf(chain: Chain, epoch: number): ChainLink | null {
   return chain[epoch - 1] ?? null;
+}
+
+/** The next page of links for a replica that knows `epoch` (step 14). A long chain would not arrive within a request's timeout. */
+export function linksAfter(chain: Chain, epoch: number): Chain {
+  return chain.slice(epoch, epoch + PAGE_LINKS_MAX);
 }
 
 export function isVoter(chain: Chain, epoch: number, replica: ReplicaId): boolean {

@@ -1,7 +1,7 @@
 /** What a replica does while one epoch ends and the next one begins: spec/RECONFIGURE.md. */
 import { assert, Contradiction } from "./assert.ts";
 import { compareBallots, nextBallot } from "./ballot.ts";
-import { type Chain, chainOf, type Hash, isVoter, linkOf, notNext, progressOf, statusOf, verifyLinks } from "./chain.ts";
+import { type Chain, chainOf, type Hash, isVoter, linkOf, linksAfter, notNext, progressOf, statusOf, verifyLinks } from "./chain.ts";
 import { NO_DEPS } from "./deps.ts";
 import { isOf } from "./epoch-fence.ts";
 import { MalformedError } from "./errors.ts";
@@ -41,7 +41,7 @@ type Voter = { readonly kind: "voter"; readonly replica: ReplicaState; readonly 
 function asVoter(view: View, epoch: Epoch): Voter | RefusedByEpoch {
   const replica = view.get("replica", "");
   const chain = chainOf(view);
-  if (linkOf(chain, epoch + 1) !== null) return { kind: "staleEpoch", links: chain.slice(epoch) };
+  if (linkOf(chain, epoch + 1) !== null) return { kind: "staleEpoch", links: linksAfter(chain, epoch) };
   if (replica === null || replica.epoch !== epoch || !isVoter(chain, epoch, replica.self)) {
     return { kind: "notVoting", epoch: replica?.epoch ?? 0, status: statusOf(replica, chain, null) };
   }

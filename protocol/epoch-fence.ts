@@ -1,5 +1,5 @@
 /** Epoch fencing: which requests a replica may vote on in each epoch (spec/PROPOSAL.md steps 2 to 8). */
-import { chainOf, linkOf, progressOf, statusOf } from "./chain.ts";
+import { chainOf, linkOf, linksAfter, progressOf, statusOf } from "./chain.ts";
 import { ownerOf } from "./ids.ts";
 import type { RefusedByEpoch } from "./messages.ts";
 import { inSettled } from "./settled.ts";
@@ -119,5 +119,5 @@ export function notVoting(state: VoterState | null): RefusedByEpoch {
 
 /** The reply to a sender in an older epoch, with the links that it lacks. */
 export function staleEpoch(state: VoterState, epoch: Epoch): RefusedByEpoch {
-  return { kind: "staleEpoch", links: state.chain.slice(epoch) };
+  return { kind: "staleEpoch", links: linksAfter(state.chain, epoch) };
 }

@@ -1,4 +1,5 @@
 /** Learns the config chain from peers. It has one link per epoch (RECONFIGURE steps 8 and 14). */
+import { PAGE_LINKS_MAX } from "../../protocol/chain.ts";
 import { learnLinks } from "../../protocol/cluster.ts";
 import type { ChainLink, ReplicaId } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "./context.ts";
@@ -34,5 +35,7 @@ export async function fetchChain(ctx: Context, peer: ReplicaId): Promise<void> {
     { kind: "fetchConfig", afterEpoch },
     { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal },
   );
-  if (reply.kind === "config") await learnChain(ctx, reply.links);
+  if (reply.kind !== "config") return;
+  await learnChain(ctx, reply.links);
+  if (reply.links.length === PAGE_LINKS_MAX && ctx.identity.chain.length > afterEpoch) await fetchChain(ctx, peer);
 }

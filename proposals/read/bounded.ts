@@ -10,8 +10,8 @@ import type { Barrier, PeriodicBarrier } from "./periodic-barrier.ts";
 import { storeTimeout, unthrottled } from "./read.ts";
 
 type Bounded = { readonly maxAgeMs: number };
-/** One result for each read, and the config chain as of the same moment or a later one. */
-type Local<Result> = readonly [results: readonly Result[], chains: readonly (Records["chain"] | null)[]];
+/** One result for each read, and the replica record as of the same moment or a later one. */
+type Local<Result> = readonly [results: readonly Result[], replicas: readonly (Records["replica"] | null)[]];
 /** `loaded` has null for a read whose bound the barrier does not meet. Unless `isValid`, nothing may be served. */
 type Checked<Result> = { readonly loaded: readonly (Result | null)[]; readonly isValid: boolean };
 
@@ -35,21 +35,23 @@ export function createBoundedReader(ctx: Context, barriers: PeriodicBarrier): Bo
     const isFresh = ({ maxAgeMs }: Bounded) => ageMs < maxAgeMs;
     const fresh = reads.filter(isFresh);
     if (fresh.length === 0 || wasSuspendedSince(ctx, barrier)) return nothing();
-    const [results, [chain]] = await load(fresh);
+    const [results, [replica]] = await load(fresh);
+    // The chain may be long, and can have a later epoch only while the replica is frozen.
+    const newestEpoch = replica?.frozen ? (await store.read("chain", [""]))[0]?.links.length : replica?.epoch;
     // Checked again after the read, since the store may have gone back to older data meanwhile.
-    const isValid = !wasSuspendedSince(ctx, barrier) && chain?.links.at(-1)?.epoch === barrier.epoch;
+    const isValid = !wasSuspendedSince(ctx, barrier) && newestEpoch === barrier.epoch;
     let next = 0;
     return { loaded: reads.map((read) => (isFresh(read) ? (results[next++] as Result) : null)), isValid };
   }
 
   const readInTurn = byTurn(clock, async (reads: readonly (Bounded & { readonly key: Key })[]) => {
-    const { loaded, isValid } = await ifFresh(reads, (fresh) => Promise.all([readStates(ctx, fresh), store.read("chain", [""])]));
+    const { loaded, isValid } = await ifFresh(reads, (fresh) => Promise.all([readStates(ctx, fresh), store.read("replica", [""])]));
     // The throttle counts each `value` that was loaded, even if it is not served.
     return loaded.map((state) => ({ value: state?.value ?? null, result: isValid ? state : null }));
   });
 
   async function readPage(input: Omit<ListInput, "read">, maxAgeMs: number): Promise<{ readonly result: ListPage | null }> {
-    const load = async (): Promise<Local<ListPage>> => [[await readFilledPage(ctx, input)], await store.read("chain", [""])];
+    const load = async (): Promise<Local<ListPage>> => [[await readFilledPage(ctx, input)], await store.read("replica", [""])];
     const { loaded, isValid } = await ifFresh([{ maxAgeMs }], load);
     return { result: isValid ? (loaded[0] ?? null) : null };
   }

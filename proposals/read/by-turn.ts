@@ -5,7 +5,7 @@
 import type { Key } from "../../protocol/types.ts";
 import type { Clock } from "../ports.ts";
 
-/** With its replica record or chain, a full batch fills one command of store/read-together.ts, so no batch is split between two. */
+/** With its replica record, a full batch fills one command of store/read-together.ts, so no batch is split between two. */
 const KEYS_MAX = 99;
 
 type Waiter<Read, Result> = { readonly read: Read; resolve(result: Result): void; reject(error: unknown): void };

@@ -1,5 +1,6 @@
 /** The heartbeat between replicas. Each sync carries the frontiers, the clock and the newest epoch of its sender. */
 
+import { linksAfter, PAGE_LINKS_MAX } from "../../protocol/chain.ts";
 import { digestText } from "../../protocol/epoch-end.ts";
 import { frontierSlot, minFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf } from "../../protocol/ids.ts";
@@ -98,8 +99,12 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
 
 /** Pushes newer links to a member. All members that it knew may have been replaced while it was offline, so it cannot fetch them. */
 async function sendLinks(ctx: Context, peer: ReplicaId, afterEpoch: number): Promise<void> {
-  const links = ctx.identity.chain.filter(({ epoch }) => epoch > afterEpoch);
-  await ctx.peers.request(peer, { kind: "updateConfig", links }, { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal });
+  const { chain } = ctx.identity;
+  const options = { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal };
+  for (let epoch = afterEpoch; epoch < chain.length; epoch += PAGE_LINKS_MAX) {
+    const { reply } = await ctx.peers.request(peer, { kind: "updateConfig", links: linksAfter(chain, epoch) }, options);
+    if (reply.kind !== "ok") return;
+  }
 }
 
 /** `syncOk` also means that this replica may vote now. Otherwise it refuses, and the peers get its frontiers from its own syncs. */

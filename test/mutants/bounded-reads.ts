@@ -28,7 +28,7 @@ export const boundedReads: readonly Mutant[] = [
   ),
   planted("a suspension during the read is ignored", READER, "!wasSuspendedSince(ctx, barrier) && ", "", "was rolled back"),
   planted("a suspension that has ended is ignored", READER, "votingGuard.suspensions !== barrier.suspensions || ", "", "has already ended"),
-  planted("a resync is ignored", READER, " && chain?.links.at(-1)?.epoch === barrier.epoch", "", "during a resync"),
+  planted("a resync is ignored", READER, " && newestEpoch === barrier.epoch", "", "during a resync"),
   planted("the barriers never stop", BARRIER, "clock.monotonicMs() + DEMAND_MS", "Number.POSITIVE_INFINITY", "follow the smallest"),
   {
     name: "61d: the age is checked when a batch opens, before its later reads began",

@@ -29,7 +29,7 @@ async function startReader(t: TestContext, keys: readonly string[]) {
     ...real,
     async read(kind, ids) {
       const records = await real.read(kind, ids);
-      if (kind === "chain" && probe.isResyncing) return [null];
+      if (kind === "replica" && probe.isResyncing) return [{ ...records[0], epoch: 0 }];
       if (kind !== "value" || !keys.includes(ids[0])) return records;
       probe.reads.push(ids);
       await sleep(probe.replyMs);
