@@ -21,6 +21,8 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
   const votes = isVoter(chain, epoch, self);
   const link = votes ? liveLink(chain, epoch, (id) => (id === self ? epoch : epochOf(id))) : linkOf(chain, epoch);
   if (link === null || !boundsLog(link)) return { reply: false, writes: [] };
+  // A snapshot may have instances of a later epoch, in which this learner votes.
+  if (!votes && (view.get("ends", "")?.copiedIn ?? 0) > epoch) return { reply: false, writes: [] };
   const floor = votes ? link.settled.frontier : progress.executed;
   if (frontierWithin(floor, progress.globalFloor)) return { reply: false, writes: [] };
   const record = { ...progress, globalFloor: maxFrontier([progress.globalFloor, floor]) };

@@ -23,7 +23,7 @@ import { instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { PeerReply, PeerRequestOf } from "../../protocol/messages.ts";
 import { boundary, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, InstanceId, ReplicaId, ReplicaState } from "../../protocol/types.ts";
-import { allOpen, applyStep, applyWrites, type Context, suspected } from "../core/context.ts";
+import { allOpen, applyStep, applyWrites, type Context } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
@@ -36,6 +36,7 @@ import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 import type { DrainStep } from "./drain.ts";
 import { compareWithVoters, type EndDigestCall, requestEndDigests } from "./epoch-ends.ts";
 import type { Resync } from "./resync.ts";
+import { peersAhead } from "./resync-sources.ts";
 
 /**
  * Freezes the epoch here, then fixes this voter's report (Rep in the spec): every instance with a record here. Both are durable before the
@@ -165,11 +166,6 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
     await loadIdentity(ctx);
   }
   return false;
-}
-
-/** The peers that can be reached and take part in a later epoch: they have executed all of K. */
-function peersAhead(ctx: Context, epoch: Epoch): ReplicaId[] {
-  return [...ctx.health.all].flatMap(([id, peer]) => (peer.epoch > epoch && !suspected(ctx, id) ? [id] : []));
 }
 
 type Comparison = { readonly epoch: Epoch; readonly copiedIn: Epoch | 0; readonly digest: string; readonly digestCall: EndDigestCall };

@@ -1,21 +1,25 @@
 /** Runs the snapshot transfer of a member that was left behind, in one of its servers and without Temporal (TRUNCATION step 6). */
+
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
-import { type Context, suspected } from "../core/context.ts";
+import type { Context } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import { roundTripMs } from "../core/round-trips.ts";
 import { createLearner, type Learner } from "./learn.ts";
 import type { Resync } from "./resync.ts";
+import { peersAhead } from "./resync-sources.ts";
 
 /** A failing source is retried for as long as the transfer has run, within these bounds, since another source starts from nothing. */
 const SOURCE_TIMEOUT_MS = { least: 2_000, most: 60_000 };
 const RETRY_MS = 500;
 
-/** `failures` counts the transfers that each source has failed. */
-type Driver = { readonly learner: Learner; readonly failures: Map<ReplicaId, number> };
+/** `failures` counts the transfers that each source has failed. `startMs` is when this process began or took over the current one. */
+type Driver = { readonly learner: Learner; readonly failures: Map<ReplicaId, number>; startMs: number | null };
+
+type Outcome = { readonly kind: "complete" } | { readonly kind: "paused" } | { readonly kind: "failed"; readonly problem: string };
 
 export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): () => Promise<void> {
-  const driver: Driver = { learner: createLearner(ctx, ctx.processName), failures: new Map() };
+  const driver: Driver = { learner: createLearner(ctx, ctx.processName), failures: new Map(), startMs: null };
   return async () => {
     if (!isReceivingSnapshot(ctx.identity.replica)) return;
     const discarded = (await ctx.store.read("ends", [""]))[0]?.differed ?? null;
@@ -26,14 +30,20 @@ export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): 
     const source = claimed.source as ReplicaId;
     const log = about(ctx.log, { peer: source });
     log.info({}, `this datacenter receives a snapshot from datacenter ${source}`);
-    const problem = await transfer(ctx, driver, source, claimed.cursor);
+    const outcome = await transfer(ctx, driver, { source, from: claimed.cursor, discarded: discarded.epoch });
     if (ctx.stop.signal.aborted) return;
-    if (problem === null) {
+    if (outcome.kind === "paused") {
+      log.warn({}, "the snapshot transfer pauses, because no source can be reached");
+      await update(ctx, (stored) => ({ ...stored, driver: "" }));
+      return;
+    }
+    driver.startMs = null;
+    if (outcome.kind === "complete") {
       driver.failures.clear();
       log.info({}, "the snapshot is complete: this datacenter serves once it has caught up");
       return resync.report(discarded);
     }
-    log.warn({}, `the snapshot transfer from datacenter ${source} failed, and starts again: ${problem}`);
+    log.warn({}, `the snapshot transfer from datacenter ${source} failed, and starts again: ${outcome.problem}`);
     driver.failures.set(source, (driver.failures.get(source) ?? 0) + 1);
     // The claim is released too, since another server may reach a source that this one cannot.
     await update(ctx, () => ({ driver: "", source: 0, cursor: "" }));
@@ -44,11 +54,9 @@ export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): 
 function sourcesOf(ctx: Context, { failures }: Driver, discarded: number): ReplicaId[] {
   const epochOf = (id: ReplicaId): number => ctx.health.get(id)?.epoch ?? 0;
   const failed = (id: ReplicaId): number => failures.get(id) ?? 0;
-  // A learner may have truncated the log that a voter needs with its snapshot.
-  const votes = (id: ReplicaId): number => Number(ctx.identity.chain.at(-1)?.voters.includes(id));
-  return [...ctx.health.all.keys()]
-    .filter((id) => !suspected(ctx, id) && epochOf(id) > discarded)
-    .sort((a, b) => votes(b) - votes(a) || failed(a) - failed(b) || epochOf(b) - epochOf(a) || roundTripMs(ctx, a) - roundTripMs(ctx, b));
+  return peersAhead(ctx, discarded).sort(
+    (a, b) => failed(a) - failed(b) || epochOf(b) - epochOf(a) || roundTripMs(ctx, a) - roundTripMs(ctx, b),
+  );
 }
 
 /** Changes the stored transfer. Null if there is none, or if another process with a heartbeat drives it. */
@@ -65,25 +73,31 @@ function update(ctx: Context, change: (stored: ResyncTransfer) => ResyncTransfer
   });
 }
 
-/** @returns why the transfer from this source was given up, or null once it is complete */
-async function transfer(ctx: Context, { learner }: Driver, source: ReplicaId, from: string): Promise<string | null> {
-  const startMs = ctx.clock.monotonicMs();
+type Run = { readonly source: ReplicaId; readonly from: string; readonly discarded: number };
+
+async function transfer(ctx: Context, driver: Driver, { source, from, discarded }: Run): Promise<Outcome> {
+  if (from === "" || driver.startMs === null) driver.startMs = ctx.clock.monotonicMs();
+  const { learner, startMs } = driver;
   let failingSinceMs: number | null = null;
   for (let cursor = from; !ctx.stop.signal.aborted; ) {
     try {
       const page = await learner.learnPage({ source, cursor });
-      if (page.done || page.problem !== undefined) return page.problem ?? null;
+      if (page.problem !== undefined) return { kind: "failed", problem: page.problem };
+      if (page.done) return { kind: "complete" };
       [cursor, failingSinceMs] = [page.cursor, null];
-      if ((await update(ctx, () => ({ driver: ctx.processName, source, cursor }))) === null) return "another server has taken it over";
+      if ((await update(ctx, () => ({ driver: ctx.processName, source, cursor }))) === null)
+        return { kind: "failed", problem: "another server has taken it over" };
     } catch (error) {
       ctx.fatal(error);
+      // Without another source to start from, discarding the pages gains nothing.
+      if (peersAhead(ctx, discarded).length === 0) break;
       const nowMs = ctx.clock.monotonicMs();
       failingSinceMs ??= nowMs;
       const ranMs = cursor === "" ? 0 : failingSinceMs - startMs;
       if (nowMs - failingSinceMs >= Math.min(SOURCE_TIMEOUT_MS.most, Math.max(SOURCE_TIMEOUT_MS.least, ranMs)))
-        return (error as Error).message;
+        return { kind: "failed", problem: (error as Error).message };
       await ctx.clock.sleep(RETRY_MS, ctx.stop.signal);
     }
   }
-  return "this server is stopping";
+  return { kind: "paused" };
 }

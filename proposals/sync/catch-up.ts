@@ -1,10 +1,13 @@
 /** Anti-entropy: replicas exchange their executed frontiers in heartbeats, and each fetches the instances that it lacks. */
 
+import { linkOf } from "../../protocol/chain.ts";
 import { NO_DEPS } from "../../protocol/deps.ts";
 import { epochOfAbandoned } from "../../protocol/epoch-fence.ts";
-import { frontierSlot, maxFrontier } from "../../protocol/frontier.ts";
+import { frontierSlot, maxFrontier, minFrontier } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { CommittedInstance, SlotRange } from "../../protocol/messages.ts";
+import { boundary } from "../../protocol/settled.ts";
+import { boundsLog } from "../../protocol/truncation.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
 import { type Context, suspected } from "../core/context.ts";
@@ -39,10 +42,16 @@ export async function catchUp(ctx: Context, fetcher: Fetcher): Promise<void> {
   // Nothing that is fetched could be written to unverified storage.
   if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica) || ctx.votingGuard.unverifiedStorage !== null) return;
   const walks = [...ctx.health.all].map(([peer, { previousSync }]) =>
-    previousSync === null ? null : fetcher.unlessBusy(peer, () => fetchUpTo(ctx, fetcher, peer, previousSync.executed)),
+    previousSync === null ? null : fetcher.unlessBusy(peer, () => fetchUpTo(ctx, fetcher, peer, withinEpoch(ctx, previousSync.executed))),
   );
   // An unresponsive peer delays only its own pages.
   await within(ctx.clock, ctx.limits.catchUpEveryMs, Promise.all(walks));
+}
+
+/** TRUNCATION step 8: instances of later epochs cannot execute yet, and would fill the store of a member that has to resync anyway. */
+function withinEpoch({ identity: { chain, replica } }: Context, target: Frontier): Frontier {
+  const next = linkOf(chain, (replica?.epoch ?? 0) + 1);
+  return next === null || !boundsLog(chain.at(-1)) ? target : minFrontier([target, boundary(next.settled)]);
 }
 
 /** Fetches what `peer` has executed up to `target` and is not committed here. Ends early if the peer has none of it or is unreachable. */
