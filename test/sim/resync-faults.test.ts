@@ -24,7 +24,7 @@ story(
     await s.leaveBehind(3);
     s.cluster.network.healAll();
     const transferId = async () => (await running(s.datacenter(3))[0].store.read("copied", [""]))[0].copy;
-    await s.until("the transfer is under way", () => s.mirror(3).progress === null && s.mirror(3).keys.has("k01"));
+    await s.untilMidTransfer(3);
     const before = await transferId();
     s.isolate(3);
     await s.pass(30_000);

@@ -70,6 +70,11 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
       await write(50);
       await pass(4_000);
     },
+    /** Limits the bandwidth, because the transfer from a nearby source could end between two polls. */
+    untilMidTransfer(number) {
+      cluster.network.limitBandwidth(datacenter(number), 50);
+      return until("the transfer is under way", () => mirror(number).progress === null && mirror(number).keys.has("k01"));
+    },
     /** Each of these serves, and has every acknowledged write exactly once. */
     async serves(...numbers) {
       const isReady = (number) => replica(number).report().problems.length === 0 && !replica(number).report().frozen;

@@ -127,7 +127,7 @@ story(
     await s.leaveBehind(3);
     s.cluster.network.healAll();
     const copied = async () => (await running(s.datacenter(3))[0].store.read("copied", [""]))[0];
-    await s.until("the transfer is under way", () => s.mirror(3).progress === null && s.mirror(3).keys.has("k01"));
+    await s.untilMidTransfer(3);
     const { copy } = await copied();
     await assert.rejects(s.replica(3).learnPage({ source: 1, cursor: "" }), /already transferring/);
     s.restart(3);
@@ -143,7 +143,7 @@ story(
   async (s) => {
     await s.leaveBehind(4, 5);
     s.cluster.network.healAll();
-    await s.until("the transfer is under way", () => s.mirror(4).progress === null && s.mirror(4).keys.has("k01"));
+    await s.untilMidTransfer(4);
     const [{ transfer }] = await running(s.datacenter(4))[0].store.read("resync", [""]);
     const [survivor, ...others] = [1, 2, 3].sort((a, b) => Number(a === transfer.source) - Number(b === transfer.source));
     for (const number of others) lose(s.world, s.datacenter(number));
