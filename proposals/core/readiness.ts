@@ -99,12 +99,14 @@ function advance(ctx: Context, state: State): number | null {
   const backlog = backlogOf(ctx, state, catchUp) || nextRound(ctx, state, catchUp);
   catchUp.size = Math.max(catchUp.size, backlog);
   const nowMs = ctx.clock.monotonicMs();
+  const { loggedMs } = state;
+  // The state changes first, because the server's logger reads the replica's report, which calls this again.
   if (backlog === 0) {
-    if (state.loggedMs !== null) ctx.log.info({ tookMs: Math.round(nowMs - state.loggedMs) }, "this datacenter has caught up");
     [state.catchUp, state.loggedMs] = [null, null];
-  } else if (state.loggedMs === null) {
-    ctx.log.info({ instances: backlog }, "this datacenter is catching up on the instances that it missed");
+    if (loggedMs !== null) ctx.log.info({ tookMs: Math.round(nowMs - loggedMs) }, "this datacenter has caught up");
+  } else if (loggedMs === null) {
     state.loggedMs = nowMs;
+    ctx.log.info({ instances: backlog }, "this datacenter is catching up on the instances that it missed");
   }
   return backlog;
 }

@@ -36,6 +36,9 @@ for (const absence of ["a restart", "a partition"])
         .process(3)
         .kill()
         .then(() => cluster.start(3));
+    // The server's logger reads the report for each line.
+    const { infos, replica } = cluster.process(3);
+    infos.push = (line) => Array.prototype.push.call(infos, `${replica.report().status}: ${line}`);
     cluster.heal();
     assert.equal(await valueWhenReady(cluster), "3");
     assert.deepEqual(
