@@ -303,7 +303,7 @@ test("the cost follows the folder and not the keys around it, and one page is he
     return { ...cost, scanned };
   };
   const alone = await costOf("a/", 512);
-  assert.deepEqual(alone, { listed: 1_024, gets: 1_024, proposals: 2, heldMax: 257, scanned: 1_536 });
+  assert.deepEqual(alone, { listed: 1_024, gets: 1_024, proposals: 2, heldMax: 257, scanned: 1_024 });
   await fill([...numbered("b", 1_500), ...numbered("to/b/x", 1_500)]);
   assert.deepEqual(await costOf("b/", 512), alone);
   const { scanned: names, ...larger } = await costOf("c/", 2_048);
