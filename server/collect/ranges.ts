@@ -1,6 +1,5 @@
 /** Half-open ranges of keys, and their conversion to and from the exclusive cursors of lists. Strings have one character per byte. */
 import { isUtf8 } from "node:buffer";
-import { afterPrefix } from "../../proposals/store/keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 
@@ -14,7 +13,9 @@ export const maxOf = (a: string, b: string): string => (a < b ? b : a);
 
 /** The lowest string above all keys with this prefix. */
 export function endOf(prefix: string): string {
-  return afterPrefix(prefix) ?? END;
+  let last = prefix.length - 1;
+  while (prefix[last] === "\xff") last--;
+  return last < 0 ? END : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
 }
 
 /** The lowest possible key above this one. */
