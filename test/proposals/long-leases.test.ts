@@ -123,7 +123,7 @@ for (const isRestarted of [false, true])
     await cluster.process(1).stop();
     cluster.intercept(null);
     await until("3 has resynced", async () => (await cluster.local(3, "k").catch(() => null)) === "1");
-    assert.match(cluster.process(3).learnings.join(), /since the end of epoch/);
+    assert.equal((await cluster.process(3).store.read("ends", [""]))[0].copiedIn, 3);
     await sleep(6_000);
     const counted = await countedMs(cluster.replica(3), lease);
     assert.ok(counted > 0 && counted < monotonicMs() - healedMs, `it has counted ${counted} ms`);
