@@ -55,6 +55,8 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     assert.deepEqual(await two.client.add("once", 1, { idempotencyKey: ONCE }), stored.once);
 
     if (cluster.replica(1).report().format >= 7) await hasDeletedValuesAndCounts(one);
+    if (cluster.replica(1).report().format >= 9) assert.equal((await two.store.read("resync", [""]))[0].transfer, null);
+    if (name === "ed0627d") assert.notEqual((await one.store.read("backup", [""]))[0], null);
     await writeForgotten(two, stored);
     if (tokenBase !== undefined) assert.equal(await tokenBaseAt(two), tokenBase);
     await three.client.put("text", "new", { ifVersion: 1 });

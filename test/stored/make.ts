@@ -119,6 +119,9 @@ const cursor = await copy(4, "", 5);
 
 const seen = await look(one, after);
 const backup = new Uint8Array(await (await fetch(`${one.url}/v1/backup`)).arrayBuffer());
+// Builds without the time of the last backup refuse this.
+const header = Buffer.from(backup.subarray(0, backup.indexOf(10))).toString();
+await fetch(`${one.url}/v1/backup/confirm`, { method: "POST", headers: { "content-type": "application/json" }, body: header });
 // One that only its owner and another datacenter have seen.
 cluster.intercept(({ request, to }) => (request.kind === "preAccept" && to === 1 ? "replyLost" : "lost"));
 await two.client.put("undecided", "1", { timeoutMs: 500 }).catch(() => undefined);
