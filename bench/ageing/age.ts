@@ -1,6 +1,5 @@
 /** Gives a cluster a history through its APIs, and leaves its live keys as they were. */
 import { until } from "../../cli/dev/join.ts";
-import { defaultLimits } from "../../protocol/limits.ts";
 import { repeat } from "../consul/cluster.ts";
 import { keyOf, value, writeKeys } from "../write-keys.ts";
 import { DELETED_PREFIX, LIVE_KEYS, type Measured, TIMEOUT_MS } from "./cluster.ts";
@@ -8,6 +7,7 @@ import { DELETED_PREFIX, LIVE_KEYS, type Measured, TIMEOUT_MS } from "./cluster.
 export type Age = { readonly deletes: number; readonly leases: number; readonly epochs: number };
 
 const CLIENTS = 16;
+const TTL_MS = 2_000;
 
 export async function age(measured: Measured, { deletes, leases, epochs }: Age): Promise<void> {
   const { client, gateway } = measured;
@@ -17,7 +17,7 @@ export async function age(measured: Measured, { deletes, leases, epochs }: Age):
   await writeKeys(client, DELETED_PREFIX, 0, deletes);
   await client.deletePrefix(DELETED_PREFIX);
   const useLeases = async (n: number): Promise<void> => {
-    await client.put(keyOf("jobs/expired-", n), value, { ttlMs: defaultLimits.leaseTtlMsMin });
+    await client.put(keyOf("jobs/expired-", n), value, { ttlMs: TTL_MS });
     await client.lock(keyOf("jobs/lock-", n), { ordered: n % 2 === 0 }, async () => {});
     const { ID } = JSON.parse((await gateway("PUT", "/v1/session/create", '{"TTL":"600s","LockDelay":"0s"}')).text) as { ID: string };
     const path = `/v1/kv/${keyOf("jobs/held-", n)}`;
@@ -43,7 +43,7 @@ async function passEpochs(measured: Measured, epochs: number): Promise<void> {
       const { reconfiguration } = await client.cluster();
       return reconfiguration?.phase === "settled" && reconfiguration.generation >= generation;
     });
-  // The join and the removal each take an epoch.
+  // The join has taken an epoch, and the removal may take another.
   for (let epoch = 3; epoch < epochs; epoch++) {
     const wanted = members.map((member) => ({ ...member, voter: epoch % 2 === 0 || member.name === first.name }));
     await settle(await client.setReplicas({ replicas: wanted }));

@@ -5,7 +5,6 @@ import { CommandError } from "../../cli/exit.ts";
 import { table } from "../../cli/output.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
-import { defaultLimits } from "../../protocol/limits.ts";
 import { openStore } from "../../server/store/open.ts";
 import { formatNumber } from "../paired/report.ts";
 import { keyOf, writeKeys } from "../write-keys.ts";
@@ -48,5 +47,5 @@ async function writeTombstones(store: DatabaseStore, from: number, to: number): 
     });
   // Otherwise the server would do this during the measurements.
   if (store.database === "Redis") while (await store.buildLiveIndex(FIRST_TOMBSTONE_INDEX_FORMAT, BATCH_KEYS)) {}
-  while (await store.moveNames(defaultLimits.namesMovedAtOnce, defaultLimits.namesWaitingShare)) {}
+  while (await store.moveNames(BATCH_KEYS)) {}
 }
