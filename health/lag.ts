@@ -13,8 +13,9 @@ export type RetainedLog = { readonly retainedBytes: number } & Readonly<
   Record<"boundBytes" | "bytesPerSecond" | "secondsLeft", number | null>
 >;
 
-/** What a datacenter reports. Older builds have only `peers`. */
+/** What a datacenter reports. Older builds have no `replication`. */
 export type LagReport = {
+  readonly epoch?: number;
   readonly peers?: readonly { readonly id: number; readonly reachable: boolean; readonly lag?: number }[];
   readonly replication?: {
     readonly lagging: readonly LaggingPeer[];
@@ -48,7 +49,7 @@ export function lagOf(id: number, reports: readonly { readonly id: number; reado
   const others = reports.flatMap((report) => (report.id === id ? [] : (report.own ?? [])));
   const toBound = others.flatMap(({ replication }) => replication?.log.secondsLeft ?? []);
   const secondsToBound = toBound.length === 0 ? null : Math.min(...toBound);
-  const own = reports.find((report) => report.id === id)?.own?.replication;
+  const { replication: own, epoch = 0 } = reports.find((report) => report.id === id)?.own ?? {};
   if (own?.snapshot != null) return { ...snapshotLag(own.records, own.snapshot.recordsPerSecond, others), secondsToBound };
   // A datacenter that does not reach the member has only its last known position.
   const reaching = others.filter(({ peers }) => peers?.some((peer) => peer.id === id && peer.reachable));
@@ -63,6 +64,8 @@ export function lagOf(id: number, reports: readonly { readonly id: number; reado
   const view = views.find(({ state }) => state === "leftBehind") ?? views[0];
   if (view === undefined) return null;
   const { state, instances, executedPerSecond, doneShare, secondsLeft } = view;
+  // The samples are seconds old, and a member in the newest epoch has finished its resync.
+  if (state === "leftBehind" && others.every((other) => (other.epoch ?? Number.POSITIVE_INFINITY) <= epoch)) return null;
   if (state === "leftBehind" || state === "snapshot") return { ...UNKNOWN, state };
   return { state, instances, perSecond: executedPerSecond, doneShare, secondsLeft, secondsToBound };
 }

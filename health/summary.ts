@@ -85,9 +85,11 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
     return { writable: false, text: `${ifDown}writes have stopped: ${remedy}` };
   }
   if (voting.every(isFrozen)) return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
-  const spare = voting.length - majority;
+  // A voter that was left behind responds, but votes only after its resync.
+  const current = voting.filter(({ lag }) => lag?.state !== "leftBehind");
+  const spare = current.length - majority;
   if (spare < 0) return { writable: true, text: `${voting[0]?.name} still reports a quorum` };
-  const more = voting.length < voters.length ? " more" : "";
+  const more = current.length < voters.length ? " more" : "";
   if (spare === 0) return { writable: true, text: `${ifDown}one${more} failure stops writes` };
   return { writable: true, text: `${ifDown}writes survive ${spare}${more} ${spare === 1 ? "failure" : "failures"}` };
 }

@@ -61,7 +61,11 @@ export const METRICS = {
     labels: ["path"],
   },
   epoxy_recoveries_total: { type: "counter", help: "Recoveries of instances that this process began.", labels: [] },
-  epoxy_instances_dropped_total: { type: "counter", help: "Instances dropped because every member has executed them.", labels: [] },
+  epoxy_instances_dropped_total: {
+    type: "counter",
+    help: "Instances dropped because every member has executed them, or the log was truncated.",
+    labels: [],
+  },
   epoxy_log_truncations_total: {
     type: "counter",
     help: "Epochs that this process ended because the log for lagging members reached its bound.",

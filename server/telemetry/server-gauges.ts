@@ -97,7 +97,8 @@ function failuresTolerated({ self, status, voters, peers, quorum, problems }: Re
   if (voters.length === 0 || status === "removed") return null;
   // A missing quorum is among the problems, but does not keep this replica from voting.
   const votes = storeTakesWrites && (problems.length === 0 || !quorum);
-  // A peer in epoch 0 is receiving a snapshot. It responds, but does not vote.
-  const available = voters.filter((id) => (id === self ? votes : peers.some((peer) => peer.id === id && peer.reachable && peer.epoch > 0)));
+  // A peer in epoch 0 is receiving a snapshot, and one that was left behind needs one. Both respond, but do not vote.
+  const voting = peers.filter((peer) => peer.reachable && peer.epoch > 0 && !peer.isLeftBehind);
+  const available = voters.filter((id) => (id === self ? votes : voting.some((peer) => peer.id === id)));
   return available.length - thresholds(voters.length).slow;
 }

@@ -307,3 +307,11 @@ for (const [what, datacenters, cluster, warnings] of [
     const { code, stdout } = await run("doctor");
     assert.deepEqual([code, (await run("status", "--check")).code, stdout.match(/(?<=^warn\t)[^\t]*/gm) ?? []], [0, 0, warnings]);
   });
+
+test("a voter that was left behind adds no fault tolerance until it is in the newest epoch", async (t) => {
+  const log = { retainedBytes: 0, boundBytes: MiB, bytesPerSecond: null, secondsLeft: null };
+  const witness = { own: { replication: { lagging: [{ id: 3, state: "leftBehind", instances: 9 }], log, records: 9, snapshot: null } } };
+  const statusIn = async (epoch) => (await (await serve(t, [witness, witness, { own: { epoch } }]))("status")).stderr;
+  assert.match(await statusIn(3), /one more failure stops writes/);
+  assert.doesNotMatch(await statusIn(4), /stops writes|resync/);
+});
