@@ -33,9 +33,12 @@ describe("the documents", () => {
 
   test("mention only flags that exist", () => {
     const known = new Set(everyCommand(buildProgram()).flatMap(({ options }) => options.map(({ long }) => long as string)));
+    // The manual also names flags of V8, in the form `--name=value`.
+    const v8Options = spawnSync(process.execPath, ["--v8-options"], { encoding: "utf8" }).stdout;
+    const isV8Flag = (span) => span.includes("=") && v8Options.includes(`  ${span.split("=")[0]} (`);
     const unknown = manual.flatMap((page) =>
       spansOf(page)
-        .filter((span) => /^--[a-z]/.test(span) && !known.has(span.split(" ", 1)[0] ?? ""))
+        .filter((span) => /^--[a-z]/.test(span) && !isV8Flag(span) && !known.has(span.split(" ", 1)[0] ?? ""))
         .map((span) => `${page}: ${span}`),
     );
     assert.deepEqual(unknown, []);

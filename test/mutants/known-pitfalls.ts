@@ -13,8 +13,8 @@ export const knownPitfalls: readonly Mutant[] = [
   mutant(
     "executed in the order of commits",
     "protocol/execution.ts",
-    "  return walk(graph, root);",
-    '  return view.get("instance", instanceName(root))?.phase === "committed" ? { kind: "ready", components: [[root]] } : walk(graph, root);',
+    "  return blocker === null ? walk(graph, root)",
+    '  return view.get("instance", instanceName(root))?.phase === "committed" ? { kind: "ready", components: [[root]] } : blocker === null ? walk(graph, root)',
     "E2",
   ),
   mutant(

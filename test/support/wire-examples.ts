@@ -382,7 +382,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
     },
   ],
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
-  resync: [{ transfer: null, discarded: { executed: [], globalFloor: [] }, gaps: [{ replica: 1, from: 7, to: 900 }] }],
+  resync: [{ transfer: null, discarded: { executed: [], globalFloor: [] }, gaps: [{ replica: 1 as ReplicaId, from: 7, to: 900 }] }],
   previous: [{ untilMs: 1_790_000_000_000 }],
   backup: [{ takenAtMs: 1_790_000_000_000 }],
   counts: [{ copiedIn: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
