@@ -115,9 +115,10 @@ function replicationOf(samples: readonly Sample[]): Replication | null {
 }
 
 function logOf(samples: readonly Sample[], { epoch, log }: Sample): Replication["log"] {
-  // A truncation begins a new epoch.
+  // A truncation begins a new epoch, and the log counts as retained only some seconds after a member began to lag.
+  const isGrowing = (sample: Sample) => sample.epoch === epoch && sample.lagging.size > 0 && sample.log.retainedBytes > 0;
   const rateOf = (bytesOf: (then: Sample["log"]) => number) =>
-    ratePerSecond(samples, (sample) => (sample.epoch === epoch && sample.lagging.size > 0 ? bytesOf(sample.log) : NaN)) ?? 0;
+    ratePerSecond(samples, (sample) => (isGrowing(sample) ? bytesOf(sample.log) : NaN)) ?? 0;
   const growth = rateOf(({ retainedBytes }) => retainedBytes);
   // The bound falls when the store runs short of free space.
   const excessOf = ({ retainedBytes, boundBytes }: Sample["log"]) => retainedBytes - (boundBytes ?? NaN);
