@@ -131,7 +131,7 @@ describe("two builds side by side", () => {
     // An older build refuses the data, and the newer one goes on with it.
     writeFileSync(builds, "dc-1\ndc-3");
     cluster.signal("SIGTERM", 2, "server");
-    const line = /^epoxy: the cluster has format \d, and this build knows none after \d: start .+$/m;
+    const line = /^epoxy: the cluster has format \d+, and this build knows none after \d+: start .+$/m;
     await eventually("the older build says why it does not start", hangTimeoutMs, () => line.test(cluster.log("dc-2-server")));
     writeFileSync(builds, "dc-1\ndc-2\ndc-3");
     await eventually("dc-2 is ready again", hangTimeoutMs, () => cluster.api(2).isReady());
