@@ -1,6 +1,6 @@
 /**
- * `npm run test:upgrade [-- COMMIT [STORE]]`: a rolling upgrade of a real earlier build, by default the first release on Redis.
- * Every process is restarted
+ * `npm run test:upgrade [-- COMMIT [STORE [SERVERS]]]`: a rolling upgrade of a real earlier build, by default the first release on Redis.
+ * With several servers in a datacenter, both builds serve from one store for a while. Every process is restarted
  * from this build, back from the earlier one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
  * programs with the earlier client library and with this one read and write: no request may fail, and no acknowledged write may be lost.
  */
@@ -24,14 +24,20 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const installed = ["package.json", "cli/epoxy.mjs", "scripts/build.mjs", "dist", "deploy"];
 const keysEach = 5;
 
-const [commit = "45021fa", store] = process.argv.slice(2);
+const [commit = "45021fa", store, servers] = process.argv.slice(2);
 const folder = mkdtempSync(join(tmpdir(), "epoxy-upgrade-"));
 const place = join(folder, "installed");
 let cluster: TestCluster | null = null;
 try {
   const earlier = builtAt(commit);
   install(earlier);
-  cluster = await startCluster({ program: join(place, "cli", "epoxy.mjs"), data: join(folder, "data"), store, env: withRedisOnPath() });
+  cluster = await startCluster({
+    program: join(place, "cli", "epoxy.mjs"),
+    data: join(folder, "data"),
+    store,
+    servers: servers && Number(servers),
+    env: withRedisOnPath(),
+  });
   const load = startLoad(cluster, [createClient, (await import(clientOf(earlier))).createClient]);
   for (const [name, from] of [
     ["this build", root],
@@ -39,7 +45,7 @@ try {
     ["this build", root],
   ] as const) {
     install(from);
-    for (const datacenter of [1, 2, 3]) await restart(cluster, datacenter);
+    for (const datacenter of [1, 2, 3]) await restart(cluster, datacenter, load.answered);
     console.log(`all processes are of ${name}: ${load.answered()} requests so far`);
   }
   const { api } = cluster;
@@ -53,6 +59,14 @@ try {
   const written = await load.stop();
   for (const [key, value] of written)
     for (const datacenter of [1, 2, 3]) assert.equal(await api(datacenter).value(key), value, `${key} at dc-${datacenter}`);
+  for (const datacenter of [1, 2, 3]) {
+    const { entries } = bodyOf(await api(datacenter).request("GET", "/v1/kv?prefix=upgrade/&read=linearizable"), 200);
+    assert.deepEqual(
+      entries.map(({ key }) => key),
+      [...written.keys()].sort(),
+      `the list at dc-${datacenter}`,
+    );
+  }
   console.log(`format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`);
 } finally {
   await cluster?.end();
@@ -95,14 +109,19 @@ function clientOf(checkout: string): string {
 }
 
 /** SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then. */
-async function restart({ pids, signal, api }: TestCluster, datacenter: number): Promise<void> {
-  const old = pids(datacenter, "worker", "server");
-  signal("SIGTERM", datacenter, "worker", "server");
-  await eventually(`dc-${datacenter} has new processes`, hangTimeoutMs, () => {
-    const now = pids(datacenter, "worker", "server");
-    return now.length === old.length && now.every((pid) => !old.includes(pid));
-  });
-  await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => api(datacenter).isReady());
+async function restart({ pids, api }: TestCluster, datacenter: number, answered: () => number): Promise<void> {
+  const { length } = pids(datacenter, "worker", "server");
+  const [first, ...others] = pids(datacenter, "server");
+  for (const old of [[first, ...pids(datacenter, "worker")], ...others.map((pid) => [pid])]) {
+    for (const pid of old) process.kill(pid, "SIGTERM");
+    await eventually(`dc-${datacenter} has new processes`, hangTimeoutMs, () => {
+      const now = pids(datacenter, "worker", "server");
+      return now.length === length && now.every((pid) => !old.includes(pid));
+    });
+    await eventually(`dc-${datacenter} is ready`, hangTimeoutMs, () => api(datacenter).isReady());
+    const before = answered();
+    await eventually("the builds serve side by side", hangTimeoutMs, () => others.length === 0 || answered() > before + 300);
+  }
 }
 
 /** At each datacenter one program with each of these client libraries. */
@@ -117,7 +136,10 @@ function startLoad({ api }: TestCluster, libraries: readonly (typeof createClien
       for (let i = 0; !isOver; i++, responded++) {
         const key = `upgrade/${datacenter}/${library}/${i % keysEach}`;
         if (i % 3 === 2) await client.get(key);
-        else {
+        else if (i % 7 === 3) {
+          await client.delete(key);
+          written.delete(key);
+        } else {
           await client.put(key, `${i}`);
           written.set(key, `${i}`);
         }
