@@ -40,6 +40,7 @@ async function outlastBound(stack: Stack, client: Client, survivors: readonly nu
       if (write.status !== "ok" && (write.error.code === "storageFull" || ++failures > 32))
         throw new Error(`the survivors of an outage do not accept writes: ${write.error.message}`);
     }
+    if (storage.fillerPauseMs !== undefined) await stack.runtime.sleep(storage.fillerPauseMs);
   }
   for (const survivor of survivors) {
     if (!(await eventually(stack, () => storage.hasPruned(survivor, instance), 200)))

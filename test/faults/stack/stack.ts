@@ -18,6 +18,8 @@ export type Gateways = {
 export type Storage = {
   /** The size of the values with which the log is filled. */
   readonly fillerBytes: number;
+  /** Paces those writes so that a minute of log fits, which a store needs even without an outage. */
+  readonly fillerPauseMs?: number;
   /** Gives every store a capacity that leaves it this much free space. Null removes the limits. */
   limit(freeBytes: number | null): Promise<void>;
   /** Makes the store full until the next `limit`. False for PostgreSQL, whose capacity refuses no write. */

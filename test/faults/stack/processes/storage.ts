@@ -25,6 +25,7 @@ export function createStorage(cluster: TortureCluster): Storage {
   };
   return {
     fillerBytes: 256 * 1024,
+    fillerPauseMs: 1_500,
     async limit(freeBytes) {
       const capacityOf = async (datacenter: number) => (freeBytes === null ? null : (await usedBytes(datacenter)) + freeBytes);
       for (const each of cluster.datacenters) if (hasRedis(each)) await setMaxmemory(each, (await capacityOf(each)) ?? 0);
