@@ -18,6 +18,7 @@ const RARE = [
   "catchUpEveryMs",
   "frozenCheckMs",
   "pruneEveryMs",
+  "logCheckMs",
   "moveNamesEveryMs",
   "bucketsEveryMs",
   "purgeEveryMs",
