@@ -4,6 +4,12 @@ import { runAfterSetup } from "./run-after-setup.mjs";
 const campaigns = [
   { name: "torture", folder: "torture", what: "crashes, partitions and disk faults on real processes" },
   { name: "stack", folder: "stack", what: "the client library's promises under faults", nodeOptions: ["--max-semi-space-size=64"] },
+  {
+    name: "slowdown",
+    folder: "slowdown",
+    what: "how much one region's fault delays the others",
+    nodeOptions: ["--max-semi-space-size=64"],
+  },
   { name: "fuzz", folder: "fuzz", what: "forged peer messages and malformed requests" },
   { name: "cost", folder: "fuzz/cost", what: "inputs whose cost grows faster than their size" },
 ];
@@ -13,7 +19,7 @@ const wanted = given === "fuzz" && process.argv.includes("--cost") ? "cost" : gi
 const campaign = campaigns.find(({ name }) => name === wanted);
 const usage = [
   "Usage: npm run faults -- CAMPAIGN [OPTIONS]",
-  ...campaigns.map(({ name, what }) => `  ${name.padEnd(9)}${what}`),
+  ...campaigns.map(({ name, what }) => `  ${name.padEnd(10)}${what}`),
   "Each campaign lists its options with --help.",
 ].join("\n");
 

@@ -24,6 +24,8 @@ export type ClusterOptions = {
   readonly cacheEntriesMax?: number;
   /** The first datacenter's storage, filled with encoded records by a restore. */
   readonly firstDisk?: MemoryDisk;
+  /** Replaces the simulator's network, whose controls then have no effect. */
+  readonly peers?: DatacenterDeps["peers"];
   readonly watch: Pick<NetworkDeps, "onRequest" | "onReply"> & { datacenterOpened(datacenter: SimDatacenter): void };
 };
 
@@ -61,7 +63,7 @@ export function createCluster(world: World, options: ClusterOptions): Cluster {
   const deps: DatacenterDeps = {
     world,
     faultProfile: () => cluster.faultProfile,
-    peers: network.peers,
+    peers: options.peers ?? network.peers,
     workflows: temporal.workflows,
     cacheEntriesMax: options.cacheEntriesMax,
     busyShare: ({ number, opened }) => (options.isBatched !== false && (number + opened) % 3 === 0 ? 0.9 : 0),

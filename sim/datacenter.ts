@@ -43,6 +43,8 @@ export type SimDatacenter = {
   suspended: { readonly fromMs: number; readonly untilMs: number };
   /** The total duration of earlier suspensions. */
   suspendedMs: number;
+  /** Until this virtual time, each operation of its store takes `ms`. With infinity, the store hangs until then. */
+  slowStore: { readonly ms: number; readonly untilMs: number };
   /** Whether its storage is permanently lost. */
   lost: boolean;
   processes: Process[];
@@ -81,6 +83,7 @@ export function createDatacenter(input: {
     rate,
     suspended: { fromMs: 0, untilMs: 0 },
     suspendedMs: 0,
+    slowStore: { ms: 0, untilMs: 0 },
     lost: false,
     processes: [],
     opened: 0,
@@ -113,7 +116,9 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     ...(deps.cacheEntriesMax !== undefined && { cacheEntriesMax: deps.cacheEntriesMax }),
     later: (ms, run) => void world.schedule.after(ms, run),
     latency: () => {
-      const heldMs = process.pausedUntilMs - world.schedule.nowMs();
+      const [nowMs, { ms, untilMs }] = [world.schedule.nowMs(), datacenter.slowStore];
+      // The request and the reply each take half of a slow operation.
+      const heldMs = Math.max(process.pausedUntilMs - nowMs, Math.min(ms / 2, untilMs - nowMs));
       return heldMs > 0 ? pause(world, heldMs) : storeLatency(deps, rng);
     },
     outcome: (operation) => {

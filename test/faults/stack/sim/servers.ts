@@ -10,7 +10,8 @@ import type { Listeners } from "./agent.ts";
 import { createConnection } from "./socket.ts";
 
 export type Servers = Pick<Listeners, "setup"> & {
-  connect(host: string, clientPausedMs?: () => number): Duplex | null;
+  /** @param latencyMs one way. By default, each datacenter has a random one. */
+  connect(host: string, clientPausedMs?: () => number, latencyMs?: number): Duplex | null;
   slowConnects(datacenter: number, connectMs: number | null): void;
   /** Whether a process has started or died since the last `update`, or a task waits for it. */
   isOutdated(): boolean;
@@ -36,13 +37,13 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
       const connectMs = slow.get(numberOf(host)) ?? null;
       return { ms: connectMs ?? 2 * (oneWayMs[numberOf(host)] as number), dropsIdle: connectMs !== null };
     },
-    connect(host, clientPausedMs) {
+    connect(host, clientPausedMs, latencyMs = oneWayMs[numberOf(host)] as number) {
       const datacenter = cluster().datacenters[numberOf(host) - 1];
       const processes = datacenter === undefined ? [] : running(datacenter).filter((process) => served.has(process));
       if (processes.length === 0) return null;
       const process = rng.pick(processes);
       const { app, sockets } = served.get(process) as Served;
-      const path = { oneWayMs: oneWayMs[numberOf(host)] as number, serverPausedMs: () => pausedMs(process, world.schedule.nowMs()) };
+      const path = { oneWayMs: latencyMs, serverPausedMs: () => pausedMs(process, world.schedule.nowMs()) };
       const { client, server } = createConnection(world, { ...path, clientPausedMs });
       world.trace.mix("connect", process.datacenter.number, sockets.size);
       sockets.add(server.once("close", () => sockets.delete(server)));

@@ -1,0 +1,53 @@
+/** What each cell must keep to. R is the round trip from a request's region to its nearest quorum without the bad region. */
+import type { Result } from "./run.ts";
+import type { Cell } from "./scene.ts";
+
+/** The worst request at a healthy region, with three regions and one of `TIGHT_FAULTS`, and in all other cells. */
+const TIGHT_WORST_R = 8;
+const WORST_R = 13;
+const TIGHT_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-100", "store-500", "store-hangs", "restart"];
+/** The median write to the shared key, with three regions. */
+const MEDIAN_WRITE_R = 3.5;
+const MEDIAN_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-500", "store-hangs"];
+
+/** In these rows all regions are slow alike. Their latency has no bound in R, but they must cause no storm of recoveries. */
+const ALL_SLOW = ["cpu-all", "stores-100", "large"];
+const ALL_SLOW_RECOVERED_SHARE = 0.05;
+
+/** The faults with which the bad region can still reach a quorum, so that its own writes must succeed. */
+const STILL_SERVING = ["none", "cut-link", "loss", "store-100", "store-500", "restart", ...ALL_SLOW];
+
+const CLIENT_BOUNDS_MS: Readonly<Record<string, number>> = { "put fresh": 800, put: 800, get: 800, lock: 1_200, "other lock": 1_200 };
+const CLIENT_BOUNDED_FAULTS = ["none", "crash", "freeze", "partition", "store-hangs"];
+/** The rows that also run through the client. No call may fail in them, and no lease may be lost. */
+export const CLIENT_FAULTS = [...CLIENT_BOUNDED_FAULTS, "cut-link", "store-500", "restart"];
+
+const isOwn = (column: string): boolean => column.startsWith("own");
+
+export function mustSucceed({ fault }: Cell, column: string): boolean {
+  return !isOwn(column) || STILL_SERVING.includes(fault);
+}
+
+/** One line for each bound that the cell exceeds. */
+export function exceededBounds({ cell, columns, counts }: Result): string[] {
+  const { fault } = cell;
+  const hasThree = cell.regions.length === 3;
+  const exceeded: string[] = [];
+  const check = (what: string, value: number, bound: number, unit = "") => {
+    if (value > bound) exceeded.push(`${what}: ${Number(value.toFixed(2))}${unit}, bound ${Number(bound.toFixed(2))}${unit}`);
+  };
+  const counted = (what: string) => counts.get(what) ?? 0;
+
+  for (const [column, { worstMs, worstR, medianR, failed }] of columns) {
+    if (mustSucceed(cell, column)) check(`failed or unfinished ${column}`, failed, 0);
+    const clientMs = CLIENT_BOUNDS_MS[column];
+    if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault)) check(`worst ${column}`, worstMs, clientMs, " ms");
+    if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
+    check(`worst ${column}`, worstR, hasThree && TIGHT_FAULTS.includes(fault) ? TIGHT_WORST_R : WORST_R, " R");
+    if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault)) check("median write", medianR, MEDIAN_WRITE_R, " R");
+  }
+  for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
+  if (fault === "none") check("recovered", counted("recovered"), 0);
+  if (ALL_SLOW.includes(fault)) check("recovered", counted("recovered"), ALL_SLOW_RECOVERED_SHARE * counted("instances"));
+  return exceeded;
+}

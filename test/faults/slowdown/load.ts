@@ -1,0 +1,64 @@
+/** The columns of the matrix: an open-loop load that calls the replicas directly. README.md describes each. */
+import type { ProposeResult, Replica } from "../../../proposals/api.ts";
+import type { Change, InstanceId, Key } from "../../../protocol/types.ts";
+import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
+import type { Scene } from "./scene.ts";
+
+export const SHARED_KEY = "shared/key" as Key;
+export const TIMEOUT_MS = 10_000;
+const REQUEST = { idempotencyKey: null, timeoutMs: TIMEOUT_MS };
+const LIST = { prefix: "shared/", after: null, limit: 10, delimiter: "", read: "linearizable", timeoutMs: TIMEOUT_MS } as const;
+
+/** The region's servers take requests in turn. */
+function replicaFor(scene: Scene, region: SimDatacenter, n: number): Replica | undefined {
+  const servers = region === scene.bad && scene.isDraining ? [] : running(region);
+  return servers[n % servers.length]?.replica;
+}
+
+export function write(scene: Scene, region: SimDatacenter, n: number, key: string, bytes = 8): Promise<ProposeResult> | undefined {
+  return replicaFor(scene, region, n)?.propose({ ...REQUEST, commands: [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] });
+}
+
+export function startSharedWrites(scene: Scene): void {
+  for (const region of scene.healthy) scene.arrive("write", region, 5, (n) => write(scene, region, n, SHARED_KEY));
+}
+
+export async function startLoad(scene: Scene): Promise<void> {
+  const { bad, healthy, arrive, measure } = scene;
+  const watchers = healthy.map((region) => ({ region, untilSeen: watchChanges(region) }));
+  const startAt = async (region: SimDatacenter) => {
+    const replica = (n: number) => replicaFor(scene, region, n) as Replica;
+    const read = (n: number) => replica(n).read(SHARED_KEY, "linearizable", TIMEOUT_MS);
+    const { lease } = await replica(0).grantLease({ ...REQUEST, ttlMs: 15_000 });
+    arrive("read", region, 5, read);
+    arrive("list", region, 2, (n) => replica(n).list(LIST));
+    arrive("bounded", region, 5, async (n) => (await replica(n).readIfFresh(SHARED_KEY, 1_000, TIMEOUT_MS)) ?? read(n));
+    arrive("other", region, 2, (n) => write(scene, region, n, "other"));
+    arrive("renew", region, 2, (n) => replica(n).renewLease({ lease, timeoutMs: TIMEOUT_MS }));
+    arrive("fresh", region, 3, (n) =>
+      write(scene, region, n, `fresh/${region.number}/${n}`)?.then(({ instance }) => {
+        for (const watcher of watchers) if (watcher.region !== region) measure("watch", watcher.region, watcher.untilSeen(instance));
+      }),
+    );
+  };
+  await Promise.all(healthy.map(startAt));
+  startSharedWrites(scene);
+  arrive("own", bad, 20, (n) => write(scene, bad, n, SHARED_KEY));
+  arrive("own fresh", bad, 5, (n) => write(scene, bad, n, `fresh/${bad.number}/${n}`));
+}
+
+/** @returns a function that waits until an instance is in the region's change stream, from which watches are served */
+function watchChanges({ disk, codec }: SimDatacenter): (id: InstanceId) => Promise<void> {
+  const seen = new Set<InstanceId>();
+  const waiters = new Map<InstanceId, (() => void)[]>();
+  const observe = disk.watch;
+  disk.watch = (applied) => {
+    observe?.(applied);
+    for (const bytes of applied.appends) {
+      const { instance } = codec.decodeChange(bytes) as Change;
+      seen.add(instance);
+      for (const wake of waiters.get(instance) ?? []) wake();
+    }
+  };
+  return (id) => new Promise((resolve) => (seen.has(id) ? resolve() : waiters.set(id, [...(waiters.get(id) ?? []), resolve])));
+}

@@ -1,0 +1,112 @@
+/** The cluster of one cell, with the default limits, and the recording of its requests. */
+import { builtIn, roundTripMs as lookUpRoundTripMs } from "../../../lab/matrix.ts";
+import type { Limits } from "../../../protocol/limits.ts";
+import type { PeerRequest } from "../../../protocol/messages.ts";
+import type { InstanceId } from "../../../protocol/types.ts";
+import { type Cluster, createCluster } from "../../../sim/cluster.ts";
+import type { SimDatacenter } from "../../../sim/datacenter.ts";
+import { createObserver } from "../../../sim/invariants/observer.ts";
+import { pause, type World } from "../../../sim/world.ts";
+import { createLinks, type Links } from "./links.ts";
+
+export type Cell = {
+  readonly fault: string;
+  /** Names from lab/matrix.ts. */
+  readonly regions: readonly string[];
+  readonly bad: string;
+  readonly servers: number;
+  readonly seed: number;
+  /** For how long requests arrive during the fault. */
+  readonly seconds: number;
+  readonly throughClient?: boolean;
+  /** Whether the invariants of spec/INVARIANTS.md are checked at each write. */
+  readonly isObserved?: boolean;
+  readonly limits?: Partial<Limits>;
+};
+
+export type Request = {
+  readonly column: string;
+  readonly region: SimDatacenter;
+  readonly startMs: number;
+  endMs: number | null;
+  isOk: boolean;
+};
+
+export type Scene = {
+  readonly world: World;
+  readonly cell: Cell;
+  readonly cluster: Cluster;
+  readonly links: Links;
+  readonly bad: SimDatacenter;
+  readonly healthy: readonly SimDatacenter[];
+  readonly requests: readonly Request[];
+  readonly counts: Map<string, number>;
+  /** Whether the bad region is out of its load balancer for a restart. */
+  isDraining: boolean;
+  /** Whether the arrivals have ended. */
+  isOver: boolean;
+  roundTripMs(a: SimDatacenter, b: SimDatacenter): number;
+  count(what: string): void;
+  /** Records the time from now until the response. */
+  measure(column: string, region: SimDatacenter, response: Promise<unknown>): void;
+  /** Measures requests with Poisson arrivals. `send` returns undefined if no server takes the request. */
+  arrive(column: string, region: SimDatacenter, perSecond: number, send: (n: number) => Promise<unknown> | undefined): void;
+};
+
+const UNOBSERVED = { datacenterOpened() {}, onRequest() {}, onReply() {} };
+
+export async function formScene(world: World, cell: Cell): Promise<Scene> {
+  const { nowMs } = world.schedule;
+  const requests: Request[] = [];
+  const counts = new Map<string, number>();
+  const count = (what: string) => void counts.set(what, (counts.get(what) ?? 0) + 1);
+  const nameOf = ({ number }: SimDatacenter) => cell.regions[number - 1] as string;
+  const roundTripMs = (a: SimDatacenter, b: SimDatacenter) => lookUpRoundTripMs(builtIn, nameOf(a), nameOf(b));
+  const links = createLinks({ world, regions: () => cluster.datacenters, roundTripMs, onRequest: countTraffic(count) });
+  const cluster: Cluster = createCluster(world, {
+    ...{ replicas: cell.regions.length, servers: cell.servers, worker: false, encodes: false, isBatched: false },
+    ...{ peers: links.peers, speedup: 1, bandwidths: [null], watch: cell.isObserved ? createObserver(world) : UNOBSERVED },
+  });
+  if (!(await cluster.form())) throw new Error("the cluster did not form");
+  for (const driver of cluster.drivers) driver.stopped = true;
+
+  const scene: Scene = {
+    ...{ world, cell, cluster, links, requests, counts, count, roundTripMs, isDraining: false, isOver: false },
+    bad: cluster.datacenters[cell.regions.indexOf(cell.bad)] as SimDatacenter,
+    healthy: cluster.datacenters.filter((region) => nameOf(region) !== cell.bad),
+    measure(column, region, response) {
+      const request: Request = { column, region, startMs: nowMs(), endMs: null, isOk: false };
+      requests.push(request);
+      response.then(
+        () => Object.assign(request, { endMs: nowMs(), isOk: true }),
+        () => Object.assign(request, { endMs: nowMs() }),
+      );
+    },
+    async arrive(column, region, perSecond, send) {
+      const rng = world.rng.fork(`${column} at ${region.number}`);
+      for (let n = 0; ; n++) {
+        await pause(world, (-1_000 * Math.log(1 - rng.next())) / perSecond);
+        if (scene.isOver) return;
+        const response = send(n);
+        if (response !== undefined) scene.measure(column, region, response);
+      }
+    },
+  };
+  return scene;
+}
+
+/** Only the recoveries of proposed instances count, since unused slots are recovered without any fault. */
+function countTraffic(count: Scene["count"]): (request: PeerRequest) => void {
+  const isRecovered = new Map<InstanceId, boolean>();
+  return (request) => {
+    count("peer requests");
+    if (request.kind === "downloadInstances") count("fetches");
+    else if (request.kind === "preAccept" && !isRecovered.has(request.id)) {
+      isRecovered.set(request.id, false);
+      count("instances");
+    } else if (request.kind === "recover" && isRecovered.get(request.id) === false) {
+      isRecovered.set(request.id, true);
+      count("recovered");
+    }
+  };
+}
