@@ -36,6 +36,7 @@ import { createOptimisticCache } from "./read/optimistic-cache.ts";
 import { createPeriodicBarrier, type PeriodicBarrier } from "./read/periodic-barrier.ts";
 import { createReader, type Reader } from "./read/read.ts";
 import { queryReadIndex } from "./read/read-index.ts";
+import { createRelay, type Relay } from "./recovery/relay.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
 import { createFetcher, type Fetcher } from "./sync/fetch.ts";
 import { createMedianClock } from "./sync/median-clock.ts";
@@ -62,6 +63,7 @@ export type Parts = {
   readonly timestamps: Timestamps;
   readonly syncer: Syncer;
   readonly fetcher: Fetcher;
+  readonly relay: Relay;
   readonly recovery: Recovery;
   readonly learner: Learner;
   readonly resync: Resync;
@@ -87,7 +89,7 @@ type Leases = {
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const ctx: Context = createContext(ports, options, {
     onExecuted: (change) => leases.watch.onExecuted(change),
-    handleLocally: (request) => handleLocally(ctx, { syncer, logBound }, request),
+    handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
   });
@@ -95,7 +97,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const medianClock = createMedianClock(ctx);
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
-  const recovery = createRecovery(ctx, fetcher);
+  const relay = createRelay(ctx, medianClock);
+  const recovery = createRecovery(ctx, fetcher, relay);
   const logBound = createLogBound(ctx);
   const resync = createResync(ctx);
   const enterNewestEpoch = createEpochEntry(ctx, { drainStep: createDrainStep(ctx, { recovery, fetcher }), fetcher, resync });
@@ -121,6 +124,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     timestamps,
     syncer,
     fetcher,
+    relay,
     recovery,
     learner: createLearner(ctx),
     resync,

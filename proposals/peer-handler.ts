@@ -5,7 +5,7 @@ import { Contradiction, unreachable } from "../protocol/assert.ts";
 import { linksAfter } from "../protocol/chain.ts";
 import { parseEndPosition } from "../protocol/epoch-end.ts";
 import { EpoxyError } from "../protocol/errors.ts";
-import { instanceName } from "../protocol/ids.ts";
+import { instanceName, ownerOf } from "../protocol/ids.ts";
 import type {
   AcceptorReply,
   AcceptorRequest,
@@ -34,12 +34,13 @@ import type { LogBound } from "./membership/log-bound.ts";
 import { handleBeginLearning } from "./membership/members.ts";
 import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot.ts";
 import { readLocal } from "./read/local.ts";
+import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import { committedIn } from "./sync/catch-up.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
 
-type Dependencies = { readonly syncer: Syncer; readonly logBound: Pick<LogBound, "dropsCommit"> };
+type Dependencies = { readonly syncer: Syncer; readonly logBound: Pick<LogBound, "dropsCommit">; readonly relay: Relay };
 
 export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
   const { header } = envelope;
@@ -120,10 +121,12 @@ export async function handleLocally(ctx: Context, parts: Dependencies, request: 
 async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
   switch (request.kind) {
     case "preAccept":
-    case "accept":
+      return header.from === ownerOf(request.id) ? vote(ctx, request) : parts.relay.track(request.id, vote(ctx, request));
     case "recover":
+      return parts.relay.after(request.id, () => vote(ctx, request));
+    case "accept":
     case "validate":
-      return ctx.votingGuard.suspension() === null ? handleAcceptor(ctx, request) : noVote(ctx);
+      return vote(ctx, request);
     case "commit":
       return parts.logBound.dropsCommit(request.epoch) ? { kind: "ok" } : handleAcceptor(ctx, request);
     case "waiting":
@@ -223,6 +226,10 @@ function parseArgument(text: string): unknown {
 function assertSource(ctx: Context): void {
   if (ctx.identity.replica === null || isReceivingSnapshot(ctx.identity.replica))
     throw new EpoxyError("notReady", "this replica cannot serve a snapshot: its own snapshot transfer is not complete");
+}
+
+function vote(ctx: Context, request: AcceptorRequest): Promise<PeerReply> {
+  return ctx.votingGuard.suspension() === null ? handleAcceptor(ctx, request) : Promise.resolve(noVote(ctx));
 }
 
 /** The reply while voting is suspended, for example because the storage may have lost promises. Peers count it as unreachable. */

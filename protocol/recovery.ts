@@ -1,11 +1,12 @@
-/** What the coordinator of a recovery concludes from the replies: rules a to j, steps 31 to 50 of spec/PROPOSAL.md. */
+/** What the coordinator of a recovery concludes from the replies: rules a to l, steps 31 to 50 of spec/PROPOSAL.md. */
 import { assert, assertAgreed } from "./assert.ts";
 import { compareBallots } from "./ballot.ts";
-import { hasDep, NO_DEPS, sameDeps } from "./deps.ts";
+import { hasDep, NO_DEPS, sameDeps, unionDeps } from "./deps.ts";
 import { instanceName, ownerOf } from "./ids.ts";
 import type { PeerReplyOf, ValidateConflict } from "./messages.ts";
 import type { Thresholds } from "./quorum.ts";
 import type { Deps, InstanceId, InstanceRecord, Payload, ReplicaId, Value } from "./types.ts";
+import { samePayload } from "./value.ts";
 
 type RecoverOk = PeerReplyOf<"recoverOk">;
 /** The coordinator proposes this at the recovery's ballot. */
@@ -18,12 +19,14 @@ export type Candidate = {
   readonly quorum: readonly ReplicaId[];
   /** How many of them pre-accepted it with the owner's own deps: |R|. */
   readonly count: number;
+  /** What to propose once a fast commit is ruled out (rule l). */
+  readonly fallback: Proposal;
 };
 
 const NOP: Proposal = { kind: "accept", value: "nop", deps: NO_DEPS };
 
 /**
- * Rules a to e, on all replies so far. For each ballot the first result other than `wait` is final: it must not be evaluated again.
+ * Rules a to e, k and l, on all replies so far. A ballot's first result other than `wait` is final: it must not be evaluated again.
  *
  * @param input.replies of voters of the instance's epoch, all at the recovery's ballot
  */
@@ -39,20 +42,42 @@ export function concludeRecover(input: {
   // Steps 32 and 33: rules a and b.
   const decided = acceptedValue([...replies.values()]);
   if (decided !== null) return decided;
+  // Step 33a: rule k. A slow quorum has found no conflict outside D0, and no other deps can have been committed.
+  const preaccepted = [...replies.values()].filter(({ phase }) => phase === "preaccepted");
+  const agreed = preaccepted.filter(agreesWithOwner);
+  const confirmed = slowPathValue(thresholds, agreed);
+  if (confirmed !== null) return confirmed;
+  // Step 33b: rule l.
+  const fallback = slowPathValue(thresholds, preaccepted) ?? NOP;
   // Step 34: rule c. The owner has not committed. It has joined this ballot, so it never will commit at its own.
-  if (replies.has(ownerOf(id))) return NOP;
+  if (replies.has(ownerOf(id))) return fallback;
   // Step 35: rule d.
-  const agreed = [...replies.values()].filter(agreesWithOwner);
   const [first] = agreed;
   if (first !== undefined && agreed.length >= replies.size - thresholds.e) {
     const { initPayload: payload, initDeps: deps } = first;
     assertAgreed(payload !== null && deps !== null, "agreed without an initial value");
     for (const { initDeps } of agreed)
       assertAgreed(initDeps !== null && sameDeps(initDeps, deps), `${instanceName(id)}: two initial dependency sets`);
-    return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length };
+    return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length, fallback };
   }
   // Step 36: rule e.
-  return NOP;
+  return fallback;
+}
+
+/**
+ * The value of a slow path with these pre-accepts, or null unless they are a slow quorum with one initial value. The owner's vote is never
+ * assumed: its store may have lost it, and the slot may have been used again (decision 0034).
+ */
+function slowPathValue({ slow }: Thresholds, votes: readonly RecoverOk[]): Proposal | null {
+  const [first] = votes;
+  if (first === undefined || votes.length < slow) return null;
+  const { initPayload, initDeps } = first;
+  assertAgreed(initPayload !== null && initDeps !== null, `${instanceName(first.id)}: pre-accepted without an initial value`);
+  for (const vote of votes) {
+    if (vote.initPayload === null || !samePayload(vote.initPayload, initPayload)) return null;
+    if (vote.initDeps === null || !sameDeps(vote.initDeps, initDeps)) return null;
+  }
+  return { kind: "accept", value: initPayload, deps: votes.map(({ deps }) => deps).reduce(unionDeps, initDeps) };
 }
 
 /** A committed value if there is one. Otherwise the value with the highest ballot at which it was accepted, not the highest ballot joined. */
@@ -71,8 +96,8 @@ function proposalOf({ id, value, deps }: RecoverOk): Proposal {
   return { kind: "accept", value, deps };
 }
 
-function agreesWithOwner({ phase, deps, initDeps }: RecoverOk): boolean {
-  return phase === "preaccepted" && initDeps !== null && sameDeps(deps, initDeps);
+function agreesWithOwner({ deps, initDeps }: RecoverOk): boolean {
+  return initDeps !== null && sameDeps(deps, initDeps);
 }
 
 function assertOneBallot(id: InstanceId, replies: readonly RecoverOk[]): void {
@@ -91,17 +116,17 @@ export function concludeValidate(
     readonly conflicts: ReadonlyMap<ReplicaId, readonly ValidateConflict[]>;
   },
 ): Proposal | { readonly kind: "waitFor"; readonly ids: readonly InstanceId[] } | { readonly kind: "incomplete" } {
-  const { thresholds, payload, deps, quorum, count, conflicts } = input;
+  const { thresholds, payload, deps, quorum, count, fallback, conflicts } = input;
   // Step 40.
   if (!quorum.every((replica) => conflicts.has(replica))) return { kind: "incomplete" };
   const all = quorum.flatMap((replica) => conflicts.get(replica) ?? []);
   // Step 41: rule f.
   if (all.length === 0) return { kind: "accept", value: payload, deps };
   // Step 42: rule g. A conflicting instance is committed, and neither one depends on the other. So this instance was not committed fast.
-  if (all.some(({ committed }) => committed)) return NOP;
+  if (all.some(({ committed }) => committed)) return fallback;
   // Step 43: rule h. For a fast commit all voters outside the quorum must have agreed, and that owner among them, before it submitted its own
   // instance. But then that instance would have this one in its deps.
-  if (count === quorum.length - thresholds.e && all.some(({ id }) => !quorum.includes(ownerOf(id)))) return NOP;
+  if (count === quorum.length - thresholds.e && all.some(({ id }) => !quorum.includes(ownerOf(id)))) return fallback;
   // Step 44: rule i.
   return { kind: "waitFor", ids: [...new Set(all.map(({ id }) => id))].sort((a, b) => a - b) };
 }
@@ -122,20 +147,20 @@ export function concludeWaiting(
     readonly late: ReadonlyMap<ReplicaId, RecoverOk>;
   },
 ): Proposal | { readonly kind: "wait" } {
-  const { thresholds, id, payload, deps, quorum, waitFor, conflicts } = input;
+  const { thresholds, id, payload, deps, quorum, fallback, waitFor, conflicts } = input;
   assert(waitFor.length > 0, `${instanceName(id)} waits for nothing`);
   const late = [...input.late].filter(([replica]) => !quorum.includes(replica));
   // Step 49: rule j4. An accepted or committed value counts before the owner's reply.
   const decided = acceptedValue(late.map(([, reply]) => reply));
   if (decided !== null) return decided;
-  if (late.some(([replica]) => replica === ownerOf(id))) return NOP;
+  if (late.some(([replica]) => replica === ownerOf(id))) return fallback;
   const records = waitFor.map((other) => conflicts.get(other) ?? null);
   const ordered = records.map((record) => record?.phase === "committed" && (record.value === "nop" || hasDep(record.deps, id)));
   // Step 46: rule j1.
-  if (records.some((record, i) => record?.phase === "committed" && !ordered[i])) return NOP;
+  if (records.some((record, i) => record?.phase === "committed" && !ordered[i])) return fallback;
   // Step 47: rule j2.
   if (ordered.every(Boolean)) return { kind: "accept", value: payload, deps };
   // Step 48: rule j3. The count must be above n-f-e: at exactly n-f-e either one may have been committed fast.
-  if (records.some((record) => (record?.waitingCount ?? 0) > thresholds.n - thresholds.f - thresholds.e)) return NOP;
+  if (records.some((record) => (record?.waitingCount ?? 0) > thresholds.n - thresholds.f - thresholds.e)) return fallback;
   return { kind: "wait" };
 }

@@ -1,4 +1,4 @@
-/** One recovery: decides an instance that its owner left undecided. PROPOSAL 28 to 51, rules a to j. */
+/** One recovery: decides an instance that its owner left undecided. PROPOSAL 28 to 51, rules a to l. */
 import { startRecovery } from "../../protocol/acceptor.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
 import { instanceName } from "../../protocol/ids.ts";
@@ -14,6 +14,7 @@ import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies, startQuorumCall } from "../core/quorum-call.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
+import type { Relay } from "./relay.ts";
 
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
@@ -45,14 +46,15 @@ export type Recoverer = {
 
 type State = Pick<Recoverer, "recover"> & {
   readonly schedule: RecoverySchedule;
+  readonly relay: Relay;
   /** The higher ballot that preempted a recovery. The next attempt must exceed it. */
   readonly ballotsSeen: Map<InstanceId, Ballot>;
 };
 
-export function createRecoverer(ctx: Context, schedule: RecoverySchedule): Recoverer {
+export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay: Relay): Recoverer {
   const running = new Map<InstanceId, Promise<void>>();
   const ballotsSeen = new Map<InstanceId, Ballot>();
-  const state: State = { schedule, ballotsSeen, recover };
+  const state: State = { schedule, relay, ballotsSeen, recover };
 
   function recover(id: InstanceId): Promise<void> {
     const current = running.get(id);
@@ -102,6 +104,7 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<
     need,
     value: record?.value ?? record?.initPayload ?? null,
   };
+  if (record !== null) state.relay.send(record, voters);
   const ended = await runRound(ctx, state, round);
   if (ended.kind === "committed") await commitValue(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.kind === "known") await commitReported(ctx, round, ended.value, ended.deps, "recovered");

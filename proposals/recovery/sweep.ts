@@ -14,6 +14,7 @@ import { highestKnown, isBacklogShrinking } from "../sync/catch-up.ts";
 import type { Fetcher } from "../sync/fetch.ts";
 import { createRecoverer, type Recoverer } from "./recover.ts";
 import { createRecoverySchedule, isLeftToOwner, type RecoverySchedule, type Stuck } from "./recovery-schedule.ts";
+import type { Relay } from "./relay.ts";
 
 /** Each method is documented at the function that implements it. */
 export type Recovery = {
@@ -37,9 +38,9 @@ type State = Pick<Recovery, "schedule" | "recoverer"> & {
   skipped: number;
 };
 
-export function createRecovery(ctx: Context, fetcher: State["fetcher"]): Recovery {
+export function createRecovery(ctx: Context, fetcher: State["fetcher"], relay: Relay): Recovery {
   const schedule = createRecoverySchedule(ctx);
-  const recoverer = createRecoverer(ctx, schedule);
+  const recoverer = createRecoverer(ctx, schedule, relay);
   const state: State = { schedule, recoverer, fetcher, openColumns: new Set(), openCount: 0, executed: [], skipped: 0 };
   return {
     schedule,

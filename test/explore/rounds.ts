@@ -103,16 +103,20 @@ function conclusions(place: Place): RoundOutcome[] {
   }
 }
 
-/** Rules a to e, on any quorum of the replies that the coordinator may have received so far. */
+/** Rules a to e, k and l, on any quorum of the replies that the coordinator may have received so far. */
 function afterRecover({ setup, instance, facts, round, local }: Place, at: string, propose: (chosen: Chosen, why: string) => RoundOutcome) {
   return subsets(pairs(round.replies), setup.need.slow).map((some): RoundOutcome => {
     const concluded = watched(() => concludeRecover({ thresholds: setup.need, id: instance.id, replies: new Map(some) }));
     const received = some.map(([voter]) => voter).join(",");
     if (concluded.kind === "accept") return propose({ value: concluded.value, deps: concluded.deps }, `replies of ${received}`);
     if (concluded.kind === "wait") throw new Violation("I19", "a slow quorum of replies decides nothing");
-    const { payload, deps, quorum, count } = concluded;
+    const { payload, deps, quorum, count, fallback } = concluded;
     const replies = round.replies.map((reply, i) => (quorum.includes((i + 1) as ReplicaId) ? null : reply));
-    const stage = { kind: "validating" as const, candidate: { payload, deps, quorum, count }, replies: setup.voters.map(() => []) };
+    const stage = {
+      kind: "validating" as const,
+      candidate: { payload, deps, quorum, count, fallback },
+      replies: setup.voters.map(() => []),
+    };
     return { label: `${at}: validate at ${received}, ${count} agree`, facts, round: { ...round, replies, stage }, local };
   });
 }

@@ -122,7 +122,8 @@ function relabelStage(old: Stage, { voter, id, ids, deps, byVoter }: Names): Sta
     return old.kind === "done" ? { kind: "done", chosen } : { kind: "proposed", chosen, oks: byVoter(old.oks, (ok) => ok) };
   }
   const quorum = old.candidate.quorum.map(voter).sort((a, b) => a - b);
-  const candidate = { ...old.candidate, deps: deps(old.candidate.deps), quorum };
+  const fallback = { ...old.candidate.fallback, deps: deps(old.candidate.fallback.deps) };
+  const candidate = { ...old.candidate, deps: deps(old.candidate.deps), quorum, fallback };
   if (old.kind === "waiting") return { kind: "waiting", candidate, ids: ids(old.ids) };
   const replies = byVoter(old.replies, (lists) =>
     lists

@@ -11,7 +11,7 @@ export const protocolRules: readonly Mutant[] = [
   mutant(
     "no Validate",
     "protocol/recovery.ts",
-    'return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length };',
+    'return { kind: "validate", payload, deps, quorum: [...replies.keys()].sort((a, b) => a - b), count: agreed.length, fallback };',
     'return { kind: "accept", value: payload, deps };',
     "T03",
   ),
