@@ -37,6 +37,10 @@ export function bucketFootprint(hour: number, bucket: number): Footprint {
   return `b${bucketName(hour, bucket)}` as Footprint;
 }
 
+export function isBucketFootprint(footprint: Footprint): boolean {
+  return footprint.startsWith("b");
+}
+
 /** `HOUR.BUCKET`, the id of a bucket's record. */
 export function bucketName(hour: number, bucket: number): string {
   return `${hour}.${bucket}`;

@@ -10,6 +10,9 @@ import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Index } from "./read-index.ts";
 
+/** A contended key shares queries again after this many in a row that found no unexecuted write. */
+const QUIET_QUERIES = 4;
+
 export type ReadIndexBatcher = {
   /**
    * The read index of the key, from a query that is sent after this call. A busy process first waits briefly for more reads.
@@ -40,13 +43,24 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   const { clock, limits, stop } = parts;
   const queue: Queued[] = [];
   const load = noLoad();
+  /** Keys that would cost a whole batch a second query, and how many more queries each gets alone. The oldest are first. */
+  const contended = new Map<Key, number>();
   let isSending = false;
+
+  async function queryAlone(key: Key, deadlineMs: number): Promise<Index> {
+    const index = await parts.queryReadIndex([key], deadlineMs);
+    const left = index.ids.every(parts.isExecuted) ? (contended.get(key) ?? 0) - 1 : QUIET_QUERIES;
+    contended.delete(key);
+    if (left > 0) contended.set(key, left);
+    if (contended.size > limits.contendedKeysMax) contended.delete(contended.keys().next().value as Key);
+    return index;
+  }
 
   async function sendBatches(): Promise<void> {
     isSending = true;
     while (queue.length > 0) {
       const reads = queue.splice(0);
-      for (const batch of inBatches(reads, fixedLimits.readKeysMax)) sendBatch(parts, batch);
+      for (const batch of inBatches(reads, fixedLimits.readKeysMax)) sendBatch(parts, batch, queryAlone);
       await batchDelay(clock, load, { sent: reads.length, waiting: 0, maxMs: limits.readPauseMaxMs, signal: stop.signal }, limits);
     }
     isSending = false;
@@ -55,7 +69,7 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   return {
     indexOf: (key, deadlineMs, isExact) =>
       new Promise((resolve) => {
-        queue.push({ key, deadlineMs, isExact, resolve });
+        queue.push({ key, deadlineMs, isExact: isExact || contended.has(key), resolve });
         if (isSending) endDelayIfComplete(load, queue.length, limits);
         // The reads of this turn of the event loop join the first batch.
         else if (queue.length === 1) clock.afterTurn(() => void sendBatches());
@@ -86,12 +100,16 @@ function inBatches(reads: readonly Queued[], keysMax: number): Batch[] {
  * Sends one query for all keys of the batch. If everything in the result is executed already, no read has to wait, whichever key it was
  * for. Otherwise each key is queried again alone, so that its reads do not wait for writes to other keys.
  */
-function sendBatch({ queryReadIndex, isExecuted }: Dependencies, batch: Batch): void {
+function sendBatch(
+  { queryReadIndex, isExecuted }: Dependencies,
+  batch: Batch,
+  queryAlone: (key: Key, deadlineMs: number) => Promise<Index>,
+): void {
   let deadlineMs = Number.NEGATIVE_INFINITY;
   for (const reads of batch.values()) for (const read of reads) deadlineMs = Math.max(deadlineMs, read.deadlineMs);
-  const shared = queryReadIndex([...batch.keys()], deadlineMs);
+  const shared = batch.size === 1 ? null : queryReadIndex([...batch.keys()], deadlineMs);
   for (const [key, reads] of batch) {
-    const index = shared.then((all) => (batch.size === 1 || all.ids.every(isExecuted) ? all : queryReadIndex([key], deadlineMs)));
+    const index = shared?.then((all) => (all.ids.every(isExecuted) ? all : queryAlone(key, deadlineMs))) ?? queryAlone(key, deadlineMs);
     for (const { resolve } of reads) resolve(index);
   }
 }

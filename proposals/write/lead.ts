@@ -45,7 +45,7 @@ async function lead(ctx: Context, contention: Contention, own: Submitted): Promi
     case "known":
       return commitLearned(ctx, own, concluded.value, concluded.deps);
     case "slow":
-      contention.mark(own.payload);
+      contention.mark(own, concluded.deps);
       return slowPath(ctx, own, concluded.deps);
     default:
       about(ctx.log, { instance: own.id, epoch: own.epoch }).debug({}, "left to recovery");

@@ -3,14 +3,14 @@ import { submit } from "../../protocol/acceptor.ts";
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
-import type { Deps, Entry, Footprint, InstanceId, Payload } from "../../protocol/types.ts";
+import type { Deps, Entry, InstanceId, Payload } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { touchedBy } from "../execution/touched.ts";
 import { StoreInDoubt, type Transaction } from "../ports.ts";
 import type { Backpressure } from "./backpressure.ts";
-import type { Contention } from "./contention.ts";
+import { type Contention, conflictsWith, groupByConflicts } from "./contention.ts";
 import type { Submitted } from "./lead.ts";
 import { isClosing, nothingProposed } from "./refusals.ts";
 import type { Slots, UsableSlot } from "./slots.ts";
@@ -42,7 +42,7 @@ export type ClientRequest = {
 export type SubmittedBatch = ({ readonly own: Submitted } | { readonly own: null; readonly heldBy: InstanceId }) & {
   /** In the order of the instance's entries. */
   readonly requests: readonly ClientRequest[];
-  /** Requests on contended keys, in groups that need an instance each. None of them was proposed. */
+  /** The remaining requests, in groups that need an instance each. None of them was proposed. */
   readonly others: readonly (readonly ClientRequest[])[];
 };
 
@@ -141,7 +141,7 @@ async function submitOnce(
       const { id } = slot;
       const everything = payloadOf(present);
       tx.need(() => touchedBy(id, everything));
-      const isUncontended = contended === "keep" || owner.contention.firstContended(tx, everything, id) === null;
+      const isUncontended = contended === "keep" || owner.contention.conflictsOf(tx, everything, id) === null;
       const { chosen, others } = isUncontended ? { chosen: present, others: [] } : sort(owner.contention, tx, present, id);
       const payload = isUncontended ? everything : payloadOf(chosen);
       const step = submit(tx, { id, payload }, ctx.limits);
@@ -151,7 +151,7 @@ async function submitOnce(
       // An instance that is too large to send must not be written: no replica could ever finish it.
       if (step.reply.deps.explicit.length > ctx.limits.submitDepsMax) return { kind: "tooManyConflicts" } as const;
       const heldBy = owner.backpressure.overdue(tx, step.reply.deps, Math.min(...chosen.map(({ arrivedMs }) => arrivedMs)));
-      if (heldBy !== null) return { kind: "heldBack", heldBy, chosen, others } as const;
+      if (heldBy !== null) return { kind: "heldBack", heldBy, ...keepDependents(tx, { chosen, others }, heldBy) } as const;
       applyWrites(tx, step.writes);
       if (slot.write !== null) tx.put(slot.write);
       previous.forEach((before, i) => {
@@ -174,17 +174,19 @@ function payloadOf(requests: readonly ClientRequest[]): Payload {
   return { seq: Math.min(...requests.map(({ seq }) => seq)), entries: requests.map(({ entry }) => entry) };
 }
 
-/** Chooses all requests on uncontended keys or, if there are none, those on the first contended key. */
+/** Chooses all requests on uncontended keys or, if there are none, those with the conflicts of the first request. */
 function sort(contention: Contention, tx: Transaction, requests: readonly ClientRequest[], id: InstanceId): Sorted {
-  const groups = new Map<Footprint | null, ClientRequest[]>();
-  for (const request of requests) {
-    const on = contention.firstContended(tx, payloadOf([request]), id);
-    groups.set(on, [...(groups.get(on) ?? []), request]);
-  }
-  const uncontended = groups.get(null);
-  groups.delete(null);
-  const [first = [], ...rest] = groups.values();
-  return uncontended === undefined ? { chosen: first, others: rest } : { chosen: uncontended, others: [...groups.values()] };
+  if (requests.length === 1) return { chosen: requests, others: [] };
+  const [chosen = [], ...others] = groupByConflicts(requests, (request) => contention.conflictsOf(tx, payloadOf([request]), id));
+  return { chosen, others };
+}
+
+/** Narrows the chosen requests to those that depend on the overdue instance. The rest become a group of their own (step 53c). */
+function keepDependents(tx: Transaction, { chosen, others }: Sorted, heldBy: InstanceId): Sorted {
+  const passing = chosen.filter((request) => !conflictsWith(tx, payloadOf([request]), heldBy));
+  // If no request has the conflict, it is on the batch's bucket or in an older page of an index.
+  if (passing.length === 0 || passing.length === chosen.length) return { chosen, others };
+  return { chosen: chosen.filter((request) => !passing.includes(request)), others: [passing, ...others] };
 }
 
 function markResubmitted(tx: Transaction, from: InstanceId, to: InstanceId): void {

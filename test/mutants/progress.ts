@@ -2,7 +2,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const BACKPRESSURE = "proposals/write/backpressure.ts";
 
-/** spec/PROPOSAL.md steps 53b and 53c: each mutant lets a write wait for too long. */
+/** spec/PROPOSAL.md steps 53b, 53c, 60 and 68: each mutant lets a write wait for too long. */
 export const progress: readonly Mutant[] = [
   mutant(
     "53b: seq is the owner's own clock",
@@ -18,5 +18,35 @@ export const progress: readonly Mutant[] = [
     "Math.min(arrivedMs, ",
     "Math.min(",
     "proposals/backpressure: after it arrived",
+  ),
+  mutant("53c: a whole group is held back", "proposals/write/submit.ts", "passing.length === 0", "true", "proposals/unrelated-keys: 53c"),
+  mutant("60: a contended key shares each query", "proposals/read/batch.ts", " || contended.has(key)", "", "proposals/unrelated-keys: 60"),
+  mutant(
+    "68: all footprints of a slow instance are contended",
+    "proposals/write/contention.ts",
+    "isMarked && mark.contendedUntilMs > nowMs",
+    "isMarked",
+    "proposals/unrelated-keys: slow delete",
+  ),
+  mutant(
+    "68: an unknown conflict is ignored",
+    "proposals/write/contention.ts",
+    "slowInstances.push(mark.id)",
+    "void 0",
+    "proposals/unrelated-keys: only checks the stalled",
+  ),
+  mutant(
+    "68: only the first contended footprint counts",
+    "proposals/write/contention.ts",
+    "? exact : coarse",
+    "? coarse : coarse",
+    "proposals/unrelated-keys: another contended",
+  ),
+  mutant(
+    "68: buckets split a batch",
+    "proposals/write/contention.ts",
+    "isBucketFootprint(footprint)",
+    "false",
+    "proposals/unrelated-keys: buckets",
   ),
 ];
