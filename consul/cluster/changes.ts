@@ -1,11 +1,11 @@
 /** The gateway's one watch on all keys, and how stale it is (spec/CONSUL.md step 10). */
 import type { Logger } from "../../proposals/ports.ts";
-import { ROOT_FENCE, type Stored } from "../rules/records.ts";
+import type { Stored } from "../rules/records.ts";
 import { type Epoxy, TIMEOUT_MS } from "./epoxy.ts";
 import { createSubscriptions, type Range } from "./subscriptions.ts";
 
 const TICK_MS = 1_000;
-/** At this age, a read probes the datacenter, so that the client has failed over before the watch is stale. */
+/** At this age, the endpoints are probed, so that the client has failed over before the watch is stale. */
 const PROBE_MS = 3_000;
 const STALE_MS = 5_000;
 /** A lock's holder retries a failed read several times before it gives up, and must do so before its session ends. */
@@ -31,7 +31,7 @@ export type Changes = {
 };
 
 export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes {
-  const { client, runtime, closed } = epoxy;
+  const { client, runtime, closed, quorum } = epoxy;
   const subscriptions = createSubscriptions<(change: Change) => void>();
   let progress = { ageMs: 0, sinceMs: runtime.stopwatch(), isReceived: false };
   const ageMs = () => Math.ceil(progress.ageMs + progress.sinceMs());
@@ -52,6 +52,7 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
           if (event === "progress") progress = { ageMs: data.ageMs, sinceMs: runtime.stopwatch(), isReceived: true };
           else if (event === "gap") publish("gap");
           else if (typeof data.key === "string") publish(data as Stored);
+          if (event === "progress" && data.ageMs <= PROBE_MS) quorum.confirm();
         }
       } catch (error) {
         log.warn({ error: String(error) }, "the watch failed, and is retried");
@@ -62,8 +63,7 @@ export function createChanges(epoxy: Epoxy, log: Pick<Logger, "warn">): Changes 
 
   async function supervise(): Promise<void> {
     while (!closed.aborted) {
-      // The failure of the probe matters only to the client's choice of an endpoint.
-      if (ageMs() > PROBE_MS) epoxy.read([ROOT_FENCE], "linearizable", STALE_TIMEOUT_MS).catch(() => {});
+      if (ageMs() > PROBE_MS) quorum.probe(STALE_TIMEOUT_MS);
       if (ageMs() > STALE_MS) publish("stale");
       if (stream.endpoint !== epoxy.preferred() || (ageMs() > STALE_MS && stream.openMs() > REOPEN_MS)) stream.ending.abort();
       await runtime.sleep(TICK_MS, [closed]);

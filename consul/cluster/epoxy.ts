@@ -5,11 +5,12 @@ import { jsonBody, keyedCall } from "../../epoxy-client/src/commands.ts";
 import type { Ports } from "../../epoxy-client/src/http.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/outcome.ts";
 import type { Runtime } from "../../epoxy-client/src/runtime.ts";
-import { call } from "../../epoxy-client/src/transport.ts";
+import { call, type Transport } from "../../epoxy-client/src/transport.ts";
 import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { createBudget, type Reservation } from "./budget.ts";
+import { createQuorum, type Quorum } from "./quorum.ts";
 
 /** As long as a Consul agent retries while there is no leader. */
 export const TIMEOUT_MS = 7_000;
@@ -27,11 +28,12 @@ export type Epoxy = {
   readonly runtime: Runtime;
   /** Aborted when the client is closed, which ends the gateway's background loops. */
   readonly closed: AbortSignal;
+  readonly quorum: Quorum;
   reserve(): Reservation;
   /** The endpoint that the next call goes to. */
   preferred(): string | undefined;
-  /** Each key is read on its own. */
-  read(keys: readonly string[], read: ReadMode, timeoutMs?: number): Promise<Stored[]>;
+  /** Each key is read on its own. The endpoints that respond are added to `servedBy`. */
+  read(keys: readonly string[], read: ReadMode, timeoutMs?: number, servedBy?: Set<string>): Promise<Stored[]>;
   readPage<Page extends { readonly entries: unknown }>(paths: Paths, read: ReadMode, timeoutMs: number): Promise<Page>;
   /** Grants a lease that the client does not renew. */
   grant(ttlMs: number): Promise<string>;
@@ -45,7 +47,8 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
   const get = <T extends object>(path: string, field: keyof T & string, timeoutMs?: number): Call<T> => {
     return { method: "GET", path, effect: "read", timeoutMs, take: jsonWith<T>(field) };
   };
-  // Local reads go where writes go. From a partitioned datacenter they would stay stale, and fail every check of a transaction.
+  const quorum = createQuorum(transport);
+  const transports = { linearizable: transport, local: localTransport(transport, quorum) };
   const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
   /** It is constant in a cluster, and the client refuses any other cluster. */
   let tokenBase: number | undefined;
@@ -54,17 +57,29 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
   const reserve = createBudget();
   return {
     client,
+    quorum,
     reserve,
     runtime: ports.runtime,
     closed: transport.closed,
     preferred: () => transport.endpoints.order()[0],
-    async read(keys, read, timeoutMs) {
+    async read(keys, read, timeoutMs, servedBy) {
       const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
+      const take: typeof common.take = (response) => {
+        servedBy?.add(response.endpoint);
+        return common.take(response);
+      };
       const reservation = reserve();
       const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
       const parts = Array.from({ length: Math.ceil(keys.length / size) }, async (_, i) => {
         const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
-        const { entries } = await call(transport, { ...common, ...body, method: "POST", needs: needsOf(read), canMultiplex: true });
+        const { entries } = await call(transports[read], {
+          ...common,
+          ...body,
+          take,
+          method: "POST",
+          needs: needsOf(read),
+          canMultiplex: true,
+        });
         reservation.add(entries, sizeOf(entries));
         return entries;
       });
@@ -74,14 +89,14 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
     },
     readPage<Page extends { readonly entries: unknown }>({ path, olderPath }: Paths, read: ReadMode, timeoutMs: number) {
       const callOf = (path: string): Call<Page> => ({ ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
-      return call(transport, { ...callOf(path), older: () => callOf(olderPath) });
+      return call(transports[read], { ...callOf(path), older: () => callOf(olderPath) });
     },
     async grant(ttlMs) {
       const request = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<{ id: string }>("id") }, {});
       return (await call(transport, { ...request, canMultiplex: false })).id;
     },
     async tokenBase(timeoutMs) {
-      tokenBase ??= (await call(transport, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
+      tokenBase ??= (await call(transports.local, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
       return tokenBase;
     },
     async supportsExpectPermanent(timeoutMs) {
@@ -90,8 +105,21 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       return format >= FIRST_EXPECT_PERMANENT_FORMAT;
     },
     async permissionsOf(token, timeoutMs) {
-      const asCaller = { ...transport, token: () => token, sentTokens: new Map() };
+      const asCaller = { ...transports.local, token: () => token, sentTokens: new Map() };
       return (await call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs))).permissions;
     },
   };
+}
+
+/**
+ * For calls that need no quorum (spec/CONSUL.md step 10b). They go where writes go, since reads from a partitioned datacenter would fail
+ * every check of a transaction. But the gateway may be partitioned too, so the nearest datacenter that responds is next.
+ */
+function localTransport(transport: Transport, quorum: Quorum): Transport {
+  const { endpoints } = transport;
+  const order = (): readonly string[] => {
+    const nearest = endpoints.order("localOnly");
+    return quorum.isSuspected() ? nearest : [...new Set([...endpoints.order().slice(0, 1), ...nearest])];
+  };
+  return { ...transport, endpoints: { ...endpoints, order } };
 }

@@ -34,7 +34,7 @@ export type Queries = {
 /** A query's check of its index. `woken` is aborted by a change in its range, and `refuted` if the read does not confirm the index. */
 type Check = { readonly woken: AbortSignal; readonly refuted: AbortController };
 
-export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: number): Queries {
+export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, blockedMax: number): Queries {
   const draining = new AbortController();
   const batches = new Map<string, Promise<Result>>();
   /** The latest check among equal queries with the same index, while its query is subscribed. */
@@ -46,7 +46,7 @@ export function createQueries({ runtime }: Epoxy, changes: Changes, blockedMax: 
     const name = JSON.stringify([ranges, variant, mode]);
     const begin = () => {
       batches.delete(name);
-      return read(mode);
+      return mode === "local" ? read(mode) : quorum.failFast(() => read(mode));
     };
     const batch = batches.get(name) ?? new Promise<void>((resolve) => runtime.atEndOfTurn(resolve)).then(begin);
     batches.set(name, batch);

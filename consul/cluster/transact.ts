@@ -13,6 +13,7 @@ const REREAD_BYTES_MAX = 2 ** 20;
 /** A shorter timeout would leave the outcome of the last attempt unknown. */
 const COMMIT_MS_MIN = 2_000;
 const BACKOFF_MS = 20;
+const STALE_ATTEMPTS = 3;
 /** The client's type lacks it, because a new member of that union would break programs that narrow it. */
 const PERMANENT = { expectPermanent: true } as unknown as Expect;
 
@@ -30,6 +31,24 @@ type Transaction<P> = {
 export function transact<P extends Plan>(epoxy: Epoxy, keys: readonly string[], decide: Transaction<P>["decide"]): Promise<Committed<P>> {
   const passedMs = epoxy.runtime.stopwatch();
   return commit(epoxy, { keys, decide, complete: (states, mode) => withLiveHolders(epoxy, states, mode, passedMs) }, passedMs);
+}
+
+/** Decides a read-only request on a snapshot of one datacenter. It needs a quorum only if the keys keep changing (step 3d). */
+export async function transactStale<P extends Plan>(
+  epoxy: Epoxy,
+  keys: readonly string[],
+  decide: Transaction<P>["decide"],
+): Promise<Committed<P>> {
+  for (let attempt = 0; attempt < STALE_ATTEMPTS; attempt++) {
+    const servedBy = new Set<string>();
+    const collect = () => epoxy.read(keys, "local", TIMEOUT_MS, servedBy);
+    const versions = (await collect()).map(({ version }) => version);
+    const states = await collect();
+    if (servedBy.size > 1 || states.some(({ version }, i) => version !== versions[i])) continue;
+    const view = viewOf(states);
+    return { plan: decide(view), view, versions: new Map() };
+  }
+  return transact(epoxy, keys, decide);
 }
 
 /** Releases or deletes the key if this session holds it and has ended (step 12). */

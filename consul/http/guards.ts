@@ -46,7 +46,7 @@ const refuseNativeClients: Guard = ({ headers, url }, reply) => {
   return reply.code(400).send({ error: { code: "badRequest", message } });
 };
 
-export function guardRequests(app: FastifyInstance, { authenticate, datacenter, queries }: RouteDeps): void {
+export function guardRequests(app: FastifyInstance, { authenticate, datacenter, epoxy, queries }: RouteDeps): void {
   const inFlight = { reads: 0, writes: 0 };
   addGuards(app, [forbidCaching, refuseNativeClients, boundPipelining()]);
   app.addHook("onRequest", async (request, reply) => {
@@ -65,9 +65,12 @@ export function guardRequests(app: FastifyInstance, { authenticate, datacenter, 
     onEnd(reply, () => inFlight[kind]--);
     // Consul ignores the content type, and Fastify would refuse a malformed one.
     delete headers["content-type"];
-    request.permissions = await authenticate(request, reply);
-    checkScope(request.permissions, scope);
     const parameters = parametersOf(request);
+    // A token lookup that times out must not delay the failure of a linearizable read (spec/CONSUL.md step 10a).
+    const isLinearizable = kind === "reads" && /^\/v1\/(kv|session)/.test(url) && !parameters.has("stale");
+    const lookUp = () => authenticate(request, reply);
+    request.permissions = await (isLinearizable ? epoxy.quorum.failFast(lookUp) : lookUp());
+    checkScope(request.permissions, scope);
     checkDatacenter(parameters, datacenter);
     checkTenancy("namespace", parameters.get("ns") || headers["x-consul-namespace"]);
     checkTenancy("partition", parameters.get("partition") || headers["x-consul-partition"]);

@@ -7,7 +7,7 @@ import { listPages } from "../cluster/lists.ts";
 import type { Query, Result } from "../cluster/queries.ts";
 import { pagesOf } from "../cluster/reaper.ts";
 import type { Range } from "../cluster/subscriptions.ts";
-import { transact } from "../cluster/transact.ts";
+import { transact, transactStale } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
 import { trackContention } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
@@ -33,6 +33,7 @@ import {
 
 const VERB_OF_PARAMETER = { cas: "cas", acquire: "lock", release: "unlock" } as const;
 const EMPTY: ConsulValue = { ...NO_ARGUMENTS, lockIndex: 0 };
+const isRead = ({ verb }: Operation): boolean => READ_VERBS.some((each) => each === verb);
 
 export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   for (const path of ["/v1/kv", "/v1/kv/*"])
@@ -46,8 +47,10 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   app.delete("/v1/kv/*", { config: { scope: "write" } }, async (_request, reply) => sendJson(reply, await remove(deps, reply)));
   // The limit leaves room for base64 and for the keys.
   app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
-    const { errors, pairs } = await execute(deps, reply, parseTransaction(bodyOf(request)));
-    withQueryHeaders(reply, 0);
+    const [operations, parameters] = [parseTransaction(bodyOf(request)), parametersOf(request)];
+    const isStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
+    const { errors, pairs } = await execute(deps, reply, operations, isStale ? transactStale : transact);
+    withQueryHeaders(deps, reply, isStale);
     if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors: errors });
     return sendJson(reply, { Results: pairs.map((KV) => ({ KV })), Errors: null });
   });
@@ -145,17 +148,17 @@ function atMostOneOf<Name extends string>(parameters: URLSearchParams, names: re
   return given[0];
 }
 
-async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonly Operation[]) {
+async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonly Operation[], run: typeof transact = transact) {
   const { epoxy } = deps;
   const { permissions } = reply.request;
-  for (const { verb, key } of operations) checkAccess(permissions, READ_VERBS.some((each) => each === verb) ? "read" : "write", key);
+  for (const operation of operations) checkAccess(permissions, isRead(operation) ? "read" : "write", operation.key);
   const tokenBase = await epoxy.tokenBase();
   const contentionOf = trackContention(operations);
   const {
     plan,
     view: found,
     versions,
-  } = await transact(epoxy, keysOf(operations), (view) => {
+  } = await run(epoxy, keysOf(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
     const planned = planTransaction(view, tokenBase, operations, contentionOf(view));

@@ -75,9 +75,10 @@ export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
 }
 
 /** Consul's clients require these headers on every read, including a 404. */
-export function withQueryHeaders(reply: FastifyReply, lastContactMs: number): FastifyReply {
+export function withQueryHeaders({ changes }: RouteDeps, reply: FastifyReply, isStale: boolean): FastifyReply {
+  const [hasQuorum, lastContactMs] = isStale ? [changes.isFresh(), changes.ageMs()] : [true, 0];
   // Fastify would write the names in lower case, and shell scripts match them as Consul spells them.
-  reply.raw.setHeader("X-Consul-KnownLeader", "true").setHeader("X-Consul-LastContact", lastContactMs);
+  reply.raw.setHeader("X-Consul-KnownLeader", `${hasQuorum}`).setHeader("X-Consul-LastContact", lastContactMs);
   return reply;
 }
 
@@ -96,7 +97,7 @@ export async function serveQuery(deps: RouteDeps, reply: FastifyReply, query: Qu
   if (given !== 0 && !isWithin(request.permissions, await deps.authenticate(request, reply)))
     throw new Refusal(500, "The token lost permissions while the query was blocked: retry the request");
   if (body !== null) reserveUntilSent(deps, reply, body, body.length);
-  withQueryHeaders(reply, isStale ? deps.changes.ageMs() : 0).raw.setHeader("X-Consul-Index", index);
+  withQueryHeaders(deps, reply, isStale).raw.setHeader("X-Consul-Index", index);
   return body === null ? reply.code(404).send() : reply.type(type).send(body);
 }
 

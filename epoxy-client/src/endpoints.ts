@@ -17,6 +17,8 @@ export type Endpoints = {
   report(url: string, health: Health): void;
   /** Checks the endpoint's health now. */
   probe(url: string): Promise<Health>;
+  /** Probes a demoted endpoint without waiting for its backoff, and promotes it if it is ready. */
+  recheck(url: string): Promise<void>;
   close(): void;
 };
 
@@ -86,6 +88,11 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
       if (wasReady) void waitUntilReady(url);
     },
     probe,
+    async recheck(url) {
+      if (healths.get(url) === "ready" || (await probe(url)) !== "ready") return;
+      healths.set(url, "ready");
+      orders.clear();
+    },
     close: () => closing.abort(),
   };
 

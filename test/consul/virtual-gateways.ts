@@ -79,7 +79,8 @@ function callerOf(url, headers) {
       const respond = async (response) => {
         const bytes = Buffer.concat(await response.toArray());
         const json = response.headers["content-type"]?.includes("json") ? JSON.parse(bytes) : null;
-        resolve({ status: response.statusCode, index: Number(response.headers["x-consul-index"]), bytes, text: String(bytes), json });
+        const { statusCode: status, headers } = response;
+        resolve({ status, headers, index: Number(headers["x-consul-index"]), bytes, text: String(bytes), json });
       };
       const content = typeof body === "string" || Buffer.isBuffer(body) ? body : JSON.stringify(body);
       virtualNetwork

@@ -1,0 +1,79 @@
+/** A failure detector: whether any endpoint reaches a quorum (spec/CONSUL.md step 10a). */
+import { jsonBody } from "../../epoxy-client/src/commands.ts";
+import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { jsonWith, mostInformative } from "../../epoxy-client/src/outcome.ts";
+import { call, type Transport } from "../../epoxy-client/src/transport.ts";
+import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { Refusal } from "../rules/refusal.ts";
+
+/** Rounds are counted instead of time, so that a pause of the gateway costs only one. The first two have timed out by then. */
+const FAILED_ROUNDS_MAX = 4;
+/** Nothing writes this key, so its read waits for no instance. */
+const PROBE = {
+  method: "POST",
+  path: "/v1/reads",
+  ...jsonBody({ keys: [`${CONSUL_PREFIX}probe`], read: "linearizable" }),
+  effect: "read",
+  maxAttempts: 1,
+  take: jsonWith<{ entries: unknown }>("entries"),
+} as const;
+
+export type Quorum = {
+  /** Starts a round of probes, one for each endpoint. Their results also make the client fail over. */
+  probe(timeoutMs: number): void;
+  /** Records other evidence of a quorum. */
+  confirm(): void;
+  /** Whether a whole round has passed without a successful probe. */
+  isSuspected(): boolean;
+  /** Runs `read`, but rejects as soon as the quorum counts as lost. */
+  failFast<T>(read: () => Promise<T>): Promise<T>;
+};
+
+export function createQuorum(transport: Transport): Quorum {
+  const { endpoints } = transport;
+  const inFlight = new Set<(error: Error) => void>();
+  const failures = new Map<string, RequestError>();
+  /** Since the last evidence of a quorum, including the current one. */
+  let rounds = 0;
+  const isLost = (): boolean => rounds > FAILED_ROUNDS_MAX;
+  const reason = (): Error =>
+    mostInformative([...failures.values()]) ?? new Refusal(500, "The gateway reaches no datacenter that has a quorum: see epoxy status");
+
+  function confirm(): void {
+    rounds = 0;
+    failures.clear();
+  }
+
+  async function probeEndpoint(url: string, timeoutMs: number): Promise<void> {
+    try {
+      await call({ ...transport, endpoints: { ...endpoints, order: () => [url] } }, { ...PROBE, timeoutMs });
+      confirm();
+      // After a long partition, the client's own backoff would keep this endpoint demoted for many seconds.
+      await endpoints.recheck(url);
+    } catch (error) {
+      if (!(error instanceof RequestError)) return;
+      // A server that sheds the probe may serve other reads.
+      if (error.status === 429) confirm();
+      else failures.set(url, error);
+    }
+  }
+
+  return {
+    probe(timeoutMs) {
+      rounds++;
+      if (isLost()) for (const reject of inFlight) reject(reason());
+      for (const url of endpoints.order()) void probeEndpoint(url, timeoutMs);
+    },
+    confirm,
+    isSuspected: () => rounds > 1,
+    failFast(read) {
+      if (isLost()) return Promise.reject(reason());
+      return new Promise((resolve, reject) => {
+        inFlight.add(reject);
+        void read()
+          .then(resolve, reject)
+          .finally(() => inFlight.delete(reject));
+      });
+    },
+  };
+}
