@@ -28,6 +28,8 @@ export type RoundOutcome = {
   readonly round: Round;
   readonly local: Local;
   readonly isVoterCommit?: true;
+  /** The rule by which it proposes a payload, if that is k or l. */
+  readonly rule?: string | undefined;
 };
 
 /** The reply of a replica with this stored state. */

@@ -73,7 +73,10 @@ export function proposed(round: Pick<Round, "ballot" | "waiting">, chosen: Chose
 /** `to`: null for everyone. */
 export type Sent = { readonly request: AcceptorRequest; readonly to: readonly ReplicaId[] | null };
 
-/** The requests of the owner's first round, and the commit, that may still reach somebody. */
+/**
+ * The requests of the owner's first round, and the commit, that may still reach somebody. A relayed PreAccept (step 28a) is one more
+ * delivery of the same request, because every record has the owner's initial values (I5).
+ */
 export function sentByOwner({ initial, commit }: Facts, { id, payload }: Instance): Sent[] {
   const sent: Sent[] = [];
   if (initial !== null) sent.push({ request: { kind: "preAccept", epoch: EPOCH, id, payload, deps: initial }, to: null });

@@ -82,6 +82,7 @@ function conclusions(place: Place): RoundOutcome[] {
     const what = chosen.value === "nop" ? "Nop" : "the value";
     return {
       label: `${at}: ${why}, propose ${what}`,
+      rule: ruleOf(place, chosen),
       facts,
       round: proposed(
         round,
@@ -101,6 +102,13 @@ function conclusions(place: Place): RoundOutcome[] {
     default:
       return concludeLater({ setup, instance, facts, local, round, propose, at });
   }
+}
+
+/** Recognises rules k and l by their result, unless an accepted value could explain it. Only rule l adds to D0. */
+function ruleOf({ facts, round }: Place, chosen: Chosen): string | undefined {
+  if (chosen.value === "nop" || round.replies.some((reply) => reply?.phase === "accepted")) return undefined;
+  if (!same(chosen.deps, facts.initial)) return `rule l while ${round.stage.kind}`;
+  return round.stage.kind === "recovering" ? "rule k" : undefined;
 }
 
 /** Rules a to e, k and l, on any quorum of the replies that the coordinator may have received so far. */

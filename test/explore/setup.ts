@@ -24,6 +24,11 @@ export type Bound = {
    * any order. Replicas are then symmetric, so states that differ only in replica ids are merged.
    */
   readonly sharedCounters: boolean;
+  /**
+   * For random walks only: a recovery begins once a slow quorum besides the owner has pre-accepted, as after a relay. Otherwise Recover
+   * overtakes most PreAccepts, and few walks reach rules k and l.
+   */
+  readonly votesFirst?: true;
 };
 
 /** One command as the exploration sees it. */

@@ -11,6 +11,7 @@ export type Walks = {
   readonly seconds: number;
   /** Walks at whose end some instance was committed as a value, and as Nop: proof that they get somewhere. */
   readonly ends: { readonly values: number; readonly nops: number };
+  readonly met: readonly string[];
   readonly violation: { readonly message: string; readonly walk: number; readonly schedule: readonly string[] } | null;
 };
 
@@ -28,6 +29,7 @@ export function walk(bound: Bound, { seed, walksMax, secondsMax }: { seed: numbe
     steps,
     seconds: seconds(),
     ends,
+    met: world.met(),
     violation,
   });
   for (; walks < walksMax && seconds() < secondsMax; walks++) {

@@ -62,7 +62,11 @@ export function makeWorld(setup: Setup): World {
   };
   const { locals, networks } = tables;
   const voterCommits = new Set<RoundOutcome>();
-  const steps = makeSteps(setup, tables, voterCommits);
+  const rules = new Set<string>();
+  const steps = makeSteps(setup, tables, (step) => {
+    if (step.isVoterCommit) voterCommits.add(step);
+    if (step.rule !== undefined) rules.add(step.rule);
+  });
   const pairs = new Map<number, Int32Array | Violation>();
   const least = makeLeast(setup, tables);
   const asleep = makeAsleep(setup, tables);
@@ -113,7 +117,7 @@ export function makeWorld(setup: Setup): World {
       );
     },
     network,
-    met: () => met(tables),
+    met: () => [...met(tables), ...rules].sort(),
     voterCommits: () => voterCommits.size,
   };
 }
@@ -130,7 +134,7 @@ function met({ facts, rounds }: Tables): string[] {
     else if (stage.kind === "validating") found.add("validation");
     else if (stage.kind === "waiting") found.add("waiting");
   }
-  return [...found].sort();
+  return [...found];
 }
 
 function distinct(list: readonly Described[]): Described[] {
@@ -142,7 +146,7 @@ function distinct(list: readonly Described[]): Described[] {
 }
 
 /** The steps of one replica for one instance, put together from those of the parts. */
-function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Tables, voterCommits: Set<RoundOutcome>) {
+function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Tables, observe: (step: RoundOutcome) => void) {
   const byOwner = new Map<number, OwnerOutcome[]>();
   const byRound = new Map<number, RoundOutcome[]>();
   const remembered = <T>(memory: Map<number, T>, key: readonly [number, number, number], make: () => T): T => {
@@ -172,9 +176,10 @@ function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Table
     const later = parts.rounds.flatMap((round) =>
       remembered(byRound, [parts.facts, round, local], () => roundOutcomes(setup, known, rounds.valueOf(round), storage)),
     );
-    for (const step of later) if (step.isVoterCommit) voterCommits.add(step);
+    for (const step of later) observe(step);
     const used = parts.rounds.map((round) => rounds.valueOf(round).ballot).filter(({ counter }) => counter > 0);
-    for (const step of [...later, ...claims(setup, known, used, storage)]) {
+    const mayRecover = setup.bound.votesFirst !== true || oks.valueOf(parts.oks).filter(Boolean).length > setup.need.slow;
+    for (const step of [...later, ...(mayRecover ? claims(setup, known, used, storage) : [])]) {
       const next = networks.idOf({ facts: facts.idOf(step.facts), oks: parts.oks, rounds: put(parts.rounds, rounds.idOf(step.round)) });
       found.push({ label: step.label, local: locals.idOf(step.local), network: next });
     }

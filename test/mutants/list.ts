@@ -1,5 +1,6 @@
 import { boundedReads } from "./bounded-reads.ts";
 import { consul } from "./consul.ts";
+import { finishedWrites } from "./finished-writes.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
 import { leases } from "./leases.ts";
@@ -15,6 +16,7 @@ import { voterCommits } from "./voter-commits.ts";
 
 export const mutants: readonly Mutant[] = [
   ...protocolRules,
+  ...finishedWrites,
   ...voterCommits,
   ...progress,
   ...knownPitfalls,

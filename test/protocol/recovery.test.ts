@@ -1,4 +1,4 @@
-/** Rules a to j of a recovery, steps 31 to 50 of spec/PROPOSAL.md. */
+/** Rules a to l of a recovery, steps 31 to 50 of spec/PROPOSAL.md. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { replicaId } from "../../protocol/ids.ts";
@@ -26,8 +26,8 @@ const accepted = (counter: number, value: Value, chosen: Deps = deps()): Ok =>
 const value = (chosen: Deps = deps()): Proposal => ({ kind: "accept", value: payload(1), deps: chosen });
 const repliesOf = (list: Readonly<Record<number, Ok>>) => new Map(Object.entries(list).map(([from, ok]) => [replicaId(Number(from)), ok]));
 
-describe("rules a to e", () => {
-  const validate = (count: number) => ({ kind: "validate", payload: payload(1), deps: deps(), count });
+describe("rules a to e, k and l", () => {
+  const validate = (count: number, fallback: object = NOP) => ({ kind: "validate", payload: payload(1), deps: deps(), count, fallback });
   const cases: readonly { name: string; n: number; replies: Readonly<Record<number, Ok>>; expected: object }[] = [
     { name: "step 31: waits with one reply of three", n: 3, replies: { 3: agreed }, expected: { kind: "wait" } },
     { name: "step 31: waits with two replies of four", n: 4, replies: { 3: agreed, 4: agreed }, expected: { kind: "wait" } },
@@ -55,7 +55,17 @@ describe("rules a to e", () => {
       replies: { 1: agreed, 3: accepted(1, payload(1)) },
       expected: value(),
     },
-    { name: "step 34, c: chooses Nop if the owner is in the quorum", n: 3, replies: { 1: agreed, 2: agreed, 3: agreed }, expected: NOP },
+    { name: "step 33, b: an accepted Nop takes precedence over a slow quorum of votes", n: 3, replies: { 1: agreed, 2: agreed, 3: accepted(1, "nop") }, expected: NOP },
+    { name: "step 33a, k: chooses D0 with a slow quorum of matching votes", n: 7, replies: { 2: agreed, 3: agreed, 4: agreed, 5: agreed }, expected: value() },
+    { name: "step 33a, k: leaves out the deps of further votes", n: 3, replies: { 1: agreed, 2: agreed, 3: differs }, expected: value() },
+    { name: "step 33b, l: chooses the union if the owner is in the quorum", n: 5, replies: { 1: agreed, 2: differs, 3: reply({ ...agreed, deps: deps(z) }) }, expected: value(deps(y, z)) },
+    { name: "step 33b, l: chooses the union if too few votes match for a fast commit", n: 3, replies: { 2: differs, 3: differs }, expected: value(deps(y)) },
+    { name: "step 33b, l: validates first if a fast commit is possible", n: 3, replies: { 2: agreed, 3: differs }, expected: validate(1, value(deps(y))) },
+    { name: "step 33b: the owner does not count without its reply", n: 3, replies: { 2: differs, 3: initial }, expected: NOP },
+    { name: "step 33b: a record that only Validate has written is no vote", n: 3, replies: { 1: agreed, 2: validated }, expected: NOP },
+    { name: "step 33b: votes for two payloads are no quorum", n: 3, replies: { 1: reply({ ...agreed, initPayload: payload(2) }), 2: agreed }, expected: NOP },
+    { name: "step 33b: votes with two sets of initial deps are no quorum", n: 3, replies: { 1: reply({ ...differs, initDeps: deps(y) }), 2: agreed }, expected: NOP },
+    { name: "step 34, c: chooses Nop with too few votes if the owner is in the quorum", n: 5, replies: { 1: agreed, 2: agreed, 3: initial }, expected: NOP },
     {
       name: "step 35, d: validates with |Q|-e matching votes among three voters",
       n: 3,
@@ -94,8 +104,8 @@ describe("rules a to e", () => {
     },
     {
       name: "step 36, e: chooses Nop if the votes have more deps than the owner's",
-      n: 3,
-      replies: { 2: differs, 3: differs },
+      n: 5,
+      replies: { 2: differs, 3: differs, 4: initial },
       expected: NOP,
     },
     {
@@ -125,6 +135,8 @@ describe("rules a to e", () => {
   });
 });
 
+const fallback = value(deps(y, z));
+
 describe("rules f to i", () => {
   const send = (
     n: number,
@@ -137,6 +149,7 @@ describe("rules f to i", () => {
       id: x,
       payload: payload(1),
       deps: deps(),
+      fallback,
       quorum: quorum.map(replicaId),
       count,
       conflicts: new Map(Object.entries(conflicts).map(([from, list]) => [replicaId(Number(from)), list])),
@@ -155,14 +168,14 @@ describe("rules f to i", () => {
     },
     { name: "step 41, f: chooses the value if no conflict is reported", actual: send(5, 2, { 3: [], 4: [], 5: [] }), expected: value() },
     {
-      name: "step 42, g: chooses Nop if a conflict is committed without the dependency",
+      name: "step 42, g: chooses the fallback if a conflict is committed without the dependency",
       actual: send(5, 2, { 3: [], 4: [open(z)], 5: [{ id: z, committed: true }] }),
-      expected: NOP,
+      expected: fallback,
     },
     {
-      name: "step 43, h: chooses Nop with exactly |Q|-e votes if a conflict's owner is outside Q",
+      name: "step 43, h: chooses the fallback with exactly |Q|-e votes if a conflict's owner is outside Q",
       actual: send(5, 1, { 3: [open(z)], 4: [], 5: [open(y)] }),
-      expected: NOP,
+      expected: fallback,
     },
     {
       name: "step 44, i: waits with exactly |Q|-e votes if all the conflicts' owners are in Q",
@@ -177,7 +190,7 @@ describe("rules f to i", () => {
     {
       name: "step 43, h: votes are counted against Q",
       actual: send(5, 2, { 3: [open(x)], 4: [open(y)], 5: [], 1: [] }, [1, 3, 4, 5]),
-      expected: NOP,
+      expected: fallback,
     },
   ];
   for (const { name, actual, expected } of cases) test(name, () => assert.deepEqual(actual, expected));
@@ -192,6 +205,7 @@ describe("rules j1 to j4", () => {
       id: x,
       payload: payload(1),
       deps: deps(),
+      fallback,
       quorum: [3, 4, 5].map(replicaId),
       count: 2,
       waitFor,
@@ -206,8 +220,8 @@ describe("rules j1 to j4", () => {
   const floor = record({ phase: "committed", value: payload(2), deps: { floor: [[replicaId(1), 1 as never]], explicit: [] } });
   const cases: readonly { name: string; actual: object; expected: object }[] = [
     { name: "waits while nothing is known about the conflicts", actual: send([null, record({})]), expected: wait },
-    { name: "step 46, j1: chooses Nop once a conflict commits without the dependency", actual: send([record({}), without]), expected: NOP },
-    { name: "step 46, j1: chooses Nop even if another conflict has the dependency", actual: send([within, without]), expected: NOP },
+    { name: "step 46, j1: chooses the fallback once a conflict commits without the dependency", actual: send([record({}), without]), expected: fallback },
+    { name: "step 46, j1: chooses the fallback even if another conflict has the dependency", actual: send([within, without]), expected: fallback },
     {
       name: "step 47, j2: chooses the value once each conflict commits as Nop or with the dependency",
       actual: send([nop, within]),
@@ -222,9 +236,9 @@ describe("rules j1 to j4", () => {
     { name: "step 47, j2: a dropped record proves nothing", actual: send([within, null]), expected: wait },
     { name: "step 48, j3: waits if a Waiting count equals n-f-e", actual: send([record({ waitingCount: 1 })]), expected: wait },
     {
-      name: "step 48, j3: chooses Nop if a Waiting count exceeds n-f-e",
+      name: "step 48, j3: chooses the fallback if a Waiting count exceeds n-f-e",
       actual: send([record({}), record({ waitingCount: 2 })]),
-      expected: NOP,
+      expected: fallback,
     },
     {
       name: "step 49, j4: adopts a late vote",
@@ -236,7 +250,7 @@ describe("rules j1 to j4", () => {
       actual: send([record({})], { 1: accepted(5, "nop"), 2: reply({ ...agreed, phase: "committed" }) }),
       expected: value(),
     },
-    { name: "step 49, j4: chooses Nop after a late reply from the owner", actual: send([record({})], { 1: agreed }), expected: NOP },
+    { name: "step 49, j4: chooses the fallback after a late reply from the owner", actual: send([record({})], { 1: agreed }), expected: fallback },
     { name: "step 49, j4: keeps waiting after a late reply without a vote", actual: send([record({})], { 2: initial }), expected: wait },
     {
       name: "step 49, j4: a reply from a member of Q does not count as late",

@@ -26,7 +26,7 @@ test("each header says what is guarded, and names the step", () => {
 
 test("no schedule is missing", () => {
   const numbers = (letter: string, count: number) => Array.from({ length: count }, (_, i) => `${letter}${`${i + 1}`.padStart(2, "0")}`);
-  const missing = [...numbers("T", 44), ...numbers("N", 9), "E1", "E2", "E3", "S1", "S2", "S3", "S4", "S5"].filter(
+  const missing = [...numbers("T", 47), ...numbers("N", 9), "E1", "E2", "E3", "S1", "S2", "S3", "S4", "S5"].filter(
     (name) => !scripts.some(({ file }) => file.startsWith(`${name}-`)),
   );
   assert.deepEqual(missing, []);

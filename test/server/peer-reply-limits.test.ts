@@ -27,3 +27,12 @@ for (const kind of ["snapshotPage", "snapshotChanges", "downloadInstances", "rec
     assert.match(body, new RegExp(`at most ${most} ${kind} requests`));
   });
 }
+
+test("a Recover shares the message of its relayed PreAccept, within the port's limit", async (t) => {
+  const { peers, envelopes } = await pair(t);
+  const { preAccept, recover } = requestExamples;
+  const requests = Array.from({ length: 12 }, () => [{ ...preAccept, id: recover.id }, recover]).flat();
+  await Promise.all(requests.map((request) => peers.request(two, request, { timeoutMs: 30_000 })));
+  assert.ok(envelopes.length > 1);
+  for (const envelope of envelopes) assert.equal(envelope.requests[0]?.kind, "preAccept");
+});
