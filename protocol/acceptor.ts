@@ -150,7 +150,7 @@ function onPreAccept(view: View, state: VoterState, record: InstanceRecord, requ
   const { settled } = state.link;
   const { conflicts, writes } = register(view, { id, payload, known: ownerDeps.floor, progress: state.progress }, limits);
   const deps = makeDeps(ownerDeps.floor, [...ownerDeps.explicit, ...conflicts.filter((other) => !inSettled(settled, other))]);
-  // The owner is far behind. The ids that all voters add must fit into one message, so the instance is refused and recovered as a Nop.
+  // The owner is far behind. The ids that all voters add must fit into one message, so the instance is refused and left to recovery.
   if (deps.explicit.length > ownerDeps.explicit.length + limits.submitDepsMax) return nack(record);
   // Step 15.
   const next: InstanceRecord = { ...record, phase: "preaccepted", value: payload, deps, initPayload: payload, initDeps: ownerDeps };
