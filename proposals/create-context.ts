@@ -39,7 +39,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx) });
   const votingGuard = createVotingGuard(identity, ports.store.database);
   const executed = createExecutedSet();
-  const blocked = createBlocked();
+  const blocked = createBlocked(ports.clock);
   const checked = withCorruptionReports(ports.store, (found) => recordCorruption(ctx, found));
   const ctx: Context = {
     ...ports,

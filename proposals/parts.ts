@@ -36,6 +36,7 @@ import { createOptimisticCache } from "./read/optimistic-cache.ts";
 import { createPeriodicBarrier, type PeriodicBarrier } from "./read/periodic-barrier.ts";
 import { createReader, type Reader } from "./read/read.ts";
 import { queryReadIndex } from "./read/read-index.ts";
+import { createHedger, type Hedger } from "./recovery/hedge.ts";
 import { createRelay, type Relay } from "./recovery/relay.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
 import { createFetcher, type Fetcher } from "./sync/fetch.ts";
@@ -65,6 +66,7 @@ export type Parts = {
   readonly fetcher: Fetcher;
   readonly relay: Relay;
   readonly recovery: Recovery;
+  readonly hedger: Hedger;
   readonly learner: Learner;
   readonly resync: Resync;
   readonly driveResync: () => Promise<void>;
@@ -126,6 +128,7 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     fetcher,
     relay,
     recovery,
+    hedger: createHedger(ctx, { recovery, fetcher }),
     learner: createLearner(ctx),
     resync,
     driveResync: createResyncStep(ctx, resync),

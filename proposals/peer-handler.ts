@@ -46,8 +46,10 @@ export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope
   const { header } = envelope;
   const refusal = checkSender(ctx, header);
   if (ctx.identity.replica === null) ctx.identity.recordAddressed(header);
-  if (refusal === null && ctx.identity.members !== null && header.from !== ctx.identity.replica?.self)
+  if (refusal === null && ctx.identity.members !== null && header.from !== ctx.identity.replica?.self) {
     ctx.health.recordStorage(header.from, header.incarnation, header.counter);
+    ctx.health.recordRequest(header.from);
+  }
   const replies = await Promise.all(
     envelope.requests.map((request): PeerReply | Promise<PeerReply> => {
       const isHandledAnyway =

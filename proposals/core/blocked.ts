@@ -7,6 +7,7 @@
  */
 import { frontierSlot } from "../../protocol/frontier.ts";
 import type { Epoch, Frontier, InstanceId } from "../../protocol/types.ts";
+import type { Clock } from "../ports.ts";
 import type { ExecutedSet } from "./executed-set.ts";
 
 export type Blocked = {
@@ -18,8 +19,8 @@ export type Blocked = {
   readonly floors: ReadonlyMap<InstanceId, Frontier>;
   /** Committed instances of an epoch that is not active here yet, with that epoch. They are skipped until it is. */
   readonly later: ReadonlyMap<InstanceId, Epoch>;
-  /** Undecided instances that hold up execution or a read. They are recovered sooner than others. */
-  readonly urgent: ReadonlySet<InstanceId>;
+  /** Undecided instances that hold up execution or a read, each with the time since when. They are recovered sooner than others. */
+  readonly urgent: ReadonlyMap<InstanceId, number>;
   /** Defers the next attempt to execute `root` until `blocker` is committed. */
   block(root: InstanceId, blocker: InstanceId): void;
   unblock(root: InstanceId): void;
@@ -34,18 +35,21 @@ export type Blocked = {
   setFloor(id: InstanceId, floor: Frontier, executed: Frontier): void;
   deferToEpoch(id: InstanceId, epoch: Epoch): void;
   markUrgent(id: InstanceId): void;
+  /** Sets the one listener, which is called when the next instance becomes urgent, and then removed. */
+  onUrgent(listener: () => void): void;
   clearUrgent(id: InstanceId): void;
   onExecuted(id: InstanceId): void;
   /** Drops the floors and epochs of executed instances, including those that another process of this replica has executed. */
   dropExecuted(executed: Pick<ExecutedSet, "has">): void;
 };
 
-export function createBlocked(): Blocked {
+export function createBlocked(clock: Pick<Clock, "monotonicMs">): Blocked {
   const on = new Map<InstanceId, Set<InstanceId>>();
   const by = new Map<InstanceId, InstanceId>();
   const floors = new Map<InstanceId, Frontier>();
   const later = new Map<InstanceId, Epoch>();
-  const urgent = new Set<InstanceId>();
+  const urgent = new Map<InstanceId, number>();
+  let urgentListener: (() => void) | null = null;
 
   function unblock(root: InstanceId): void {
     const blocker = by.get(root);
@@ -86,7 +90,15 @@ export function createBlocked(): Blocked {
       floors.set(id, open);
     },
     deferToEpoch: (id, epoch) => void later.set(id, epoch),
-    markUrgent: (id) => void urgent.add(id),
+    markUrgent(id) {
+      if (urgent.has(id)) return;
+      urgent.set(id, clock.monotonicMs());
+      urgentListener?.();
+      urgentListener = null;
+    },
+    onUrgent(listener) {
+      urgentListener = listener;
+    },
     clearUrgent: (id) => void urgent.delete(id),
     onExecuted(id) {
       urgent.delete(id);

@@ -25,6 +25,8 @@ const REFUSAL_LOG_EVERY_MS = 600_000;
 
 export type Peer = {
   readonly lastSeenMs: number | null;
+  /** When its last message with requests arrived at this process. */
+  readonly lastRequestMs: number | null;
   readonly roundTripMs: number | null;
   readonly epoch: number;
   readonly status: ReplicaStatus | null;
@@ -57,6 +59,7 @@ export type HealthTracker = {
    * @returns false if the reply comes from another replica or incarnation than expected, and must be ignored
    */
   recordReply(id: ReplicaId, response: PeerResponse, roundTripMs: number | null): boolean;
+  recordRequest(id: ReplicaId): void;
   /** Records a failed sync. Once the peer is suspected, the reason is logged, once for each outage. */
   recordFailure(id: ReplicaId, why: string): void;
   /** Logs that a peer is up but refuses this replica. Nothing else here would reveal a wrong secret, clock or cluster. */
@@ -83,6 +86,9 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
     getOrAdd: (id) => getOrAdd(table, id),
     remove: (id) => void all.delete(id),
     recordReply: (id, response, roundTripMs) => recordReply(table, id, response, roundTripMs),
+    recordRequest(id) {
+      getOrAdd(table, id).lastRequestMs = clock.monotonicMs();
+    },
     recordFailure: (id, why) => recordFailure(table, id, why),
     recordRefusal: (id, why) => recordRefusal(table, id, why),
     recordStorage: (id, incarnation, counter) => recordStorage(getOrAdd(table, id), incarnation, counter),
@@ -104,6 +110,7 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
   if (peer === undefined) {
     peer = {
       lastSeenMs: null,
+      lastRequestMs: null,
       roundTripMs: null,
       epoch: 0,
       status: null,

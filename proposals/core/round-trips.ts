@@ -1,4 +1,5 @@
 /** Round-trip times to the other replicas, measured from their replies. */
+import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, suspected } from "./context.ts";
 
@@ -13,6 +14,16 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
 export function quorumRoundTripMs(ctx: Context, others: readonly ReplicaId[], quorum: number): number {
   const roundTrips = others.filter((id) => !suspected(ctx, id)).map((id) => roundTripMs(ctx, id));
   return roundTrips.sort((a, b) => a - b)[quorum - 2] ?? 0;
+}
+
+export function otherVoters(ctx: Context): ReplicaId[] {
+  return (currentLink(ctx)?.voters ?? []).filter((id) => id !== ctx.identity.replica?.self);
+}
+
+/** `quorumRoundTripMs` for a slow quorum of the active epoch. */
+export function slowQuorumMs(ctx: Context): number {
+  const link = currentLink(ctx);
+  return link === null ? 0 : quorumRoundTripMs(ctx, otherVoters(ctx), thresholds(link.voters.length).slow);
 }
 
 /** The base of PROPOSAL 63: time enough to commit and execute an instance on the slow path. */

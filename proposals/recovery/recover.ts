@@ -1,7 +1,7 @@
 /** One recovery: decides an instance that its owner left undecided. PROPOSAL 28 to 51, rules a to l. */
 import { startRecovery } from "../../protocol/acceptor.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
-import { instanceName } from "../../protocol/ids.ts";
+import { instanceName, ownerOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
@@ -9,9 +9,9 @@ import type { Thresholds } from "../../protocol/quorum.ts";
 import { type Candidate, concludeRecover, concludeValidate, concludeWaiting, type Proposal } from "../../protocol/recovery.ts";
 import type { Ballot, Deps, Epoch, InstanceId, InstanceRecord, ReplicaId, Value } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
-import { applyStep, type Context, votersOf } from "../core/context.ts";
+import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
-import { quorumCall, type Replies, startQuorumCall } from "../core/quorum-call.ts";
+import { quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
@@ -19,7 +19,12 @@ import type { Relay } from "./relay.ts";
 /** How often a waiting recovery sends its Waiting notice again. */
 const WAITING_RESEND_MS = 200;
 
+/** A hedge is a recovery that starts early, while the owner may still work on the instance (PROPOSAL 74). */
+export type RecoveryKind = "recovery" | "hedge";
+
 type Round = {
+  readonly isHedge: boolean;
+  readonly timeoutMs: number;
   readonly id: InstanceId;
   readonly epoch: Epoch;
   readonly ballot: Ballot;
@@ -39,7 +44,7 @@ export type Recoverer = {
   /** The recoveries in progress in this process. */
   readonly running: ReadonlyMap<InstanceId, Promise<void>>;
   /** Starts the recovery of an instance, unless one runs in this process already. Resolves when it has ended, decided or not. */
-  recover(id: InstanceId): Promise<void>;
+  recover(id: InstanceId, kind?: RecoveryKind): Promise<void>;
   /** Drops the ballots of all instances but these and those that are being recovered. */
   retainBallots(undecided: ReadonlySet<InstanceId>): void;
 };
@@ -56,10 +61,10 @@ export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay:
   const ballotsSeen = new Map<InstanceId, Ballot>();
   const state: State = { schedule, relay, ballotsSeen, recover };
 
-  function recover(id: InstanceId): Promise<void> {
+  function recover(id: InstanceId, kind: RecoveryKind = "recovery"): Promise<void> {
     const current = running.get(id);
     if (current !== undefined) return current;
-    const started = recoverOnce(ctx, state, id)
+    const started = recoverOnce(ctx, state, id, kind === "hedge")
       .catch((error) => {
         ctx.fatal(error);
         about(ctx.log, { instance: id }).debug({ error: String(error) }, "the recovery failed; it is tried again");
@@ -78,13 +83,16 @@ export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay:
   };
 }
 
-async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<void> {
+async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: boolean): Promise<void> {
   const above = state.ballotsSeen.get(id) ?? null;
   const self = ctx.identity.replica?.self as ReplicaId;
   const { started, record, replica } = await ctx.store.transact((tx) => {
-    const started = applyStep(tx, startRecovery(tx, { id, self, above }));
+    // Another process may have started a recovery since the record was read.
+    const isTaken = isHedge && (getInstance(tx, id)?.ballot.counter ?? 0) > 0;
+    const started = isTaken ? null : applyStep(tx, startRecovery(tx, { id, self, above }));
     return { started, record: getInstance(tx, id), replica: tx.get("replica", "") };
   });
+  if (started === null) return;
   if (started.kind === "committed") {
     const { value, deps } = started;
     // Step 28: if only the chain says that the instance is a Nop, that is not written yet, and execution needs a committed record. A record
@@ -93,14 +101,20 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId): Promise<
     return;
   }
   if (started.kind !== "started") return;
-  ctx.meter.count("epoxy_recoveries_total");
+  if (isHedge) ctx.meter.count("epoxy_hedges_total", { kind: "recovery" });
+  else ctx.meter.count("epoxy_recoveries_total");
   ctx.failpoint?.("recovery begun");
   const { voters, need } = votersOf(ctx, started.epoch);
+  // Step 76: the owner may be overloaded. If that leaves too few voters, the short timeout lets the next ballot include it.
+  const spared = voters.filter((voter) => voter === self || voter !== ownerOf(id));
+  const sparesOwner = isHedge && spared.filter((voter) => !suspected(ctx, voter)).length >= need.slow;
   const round: Round = {
+    isHedge,
+    timeoutMs: isHedge ? timeFor(record?.value ?? "nop", ctx.limits) : fixedLimits.timeoutMaxMs,
     id,
     epoch: started.epoch,
     ballot: started.ballot,
-    voters,
+    voters: sparesOwner ? spared : voters,
     need,
     value: record?.value ?? record?.initPayload ?? null,
   };
@@ -116,7 +130,7 @@ async function runRound(ctx: Context, state: State, round: Round): Promise<Ended
   const call = startQuorumCall<First>(ctx, {
     to: round.voters,
     request: { kind: "recover", epoch: round.epoch, id: round.id, ballot: round.ballot },
-    timeoutMs: fixedLimits.timeoutMaxMs,
+    timeoutMs: round.timeoutMs,
     awaits: round.value,
     conclude: (replies) => {
       const known = decidedOrLost(replies);
@@ -157,7 +171,7 @@ async function accept(ctx: Context, round: Round, { value, deps }: Proposal): Pr
   const ended = await quorumCall<Ended>(ctx, {
     to: round.voters,
     request: { kind: "accept", epoch: round.epoch, id: round.id, ballot: round.ballot, value, deps },
-    timeoutMs: fixedLimits.timeoutMaxMs,
+    timeoutMs: round.timeoutMs,
     conclude: (replies) => {
       const oks = [...replies.values()].filter((reply) => reply.kind === "acceptOk" && compareBallots(reply.ballot, round.ballot) === 0);
       if (oks.length >= round.need.slow) return { kind: "committed", value, deps };
@@ -203,7 +217,7 @@ async function waitForConflicts(
   ids: readonly InstanceId[],
   replies: Replies,
 ): Promise<Ended> {
-  const deadlineMs = ctx.clock.monotonicMs() + fixedLimits.timeoutMaxMs;
+  const deadlineMs = ctx.clock.monotonicMs() + round.timeoutMs;
   while (ctx.clock.monotonicMs() < deadlineMs && !ctx.stop.signal.aborted) {
     void quorumCall(ctx, {
       to: round.voters,
@@ -212,8 +226,10 @@ async function waitForConflicts(
       conclude: (received) => (received.size === round.voters.length ? true : null),
       shouldRetry: () => false,
     });
-    for (const id of ids) if (state.schedule.turnLeftMs(id) <= 0) void state.recover(id);
-    await ctx.clock.sleep(WAITING_RESEND_MS, ctx.stop.signal);
+    // The conflicts of a hedge are recent, and their owners are probably about to commit them.
+    if (round.isHedge) for (const id of ids) ctx.blocked.markUrgent(id);
+    else for (const id of ids) if (state.schedule.turnLeftMs(id) <= 0) void state.recover(id);
+    await ctx.clock.sleep(round.isHedge ? ctx.limits.outcomePollMs : WAITING_RESEND_MS, ctx.stop.signal);
 
     const known = decidedOrLost(replies);
     if (known !== null) return known;

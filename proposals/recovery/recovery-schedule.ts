@@ -7,12 +7,11 @@ import { compareBallots } from "../../protocol/ballot.ts";
 import { linkOf } from "../../protocol/chain.ts";
 import { ownerOf } from "../../protocol/ids.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import { thresholds } from "../../protocol/quorum.ts";
 import type { Ballot, InstanceId, InstanceRecord, ReplicaId } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { type Context, currentLink, suspected } from "../core/context.ts";
 import { beyondMs } from "../core/quorum-call.ts";
-import { baseTimeoutMs, quorumRoundTripMs } from "../core/round-trips.ts";
+import { baseTimeoutMs, slowQuorumMs } from "../core/round-trips.ts";
 
 /** What this process remembers about an instance that is not decided here. */
 export type Stuck = {
@@ -27,6 +26,8 @@ export type Stuck = {
   isAccepted: boolean;
   /** When the turn of that recovery began: when this process saw the ballot, or that the value was accepted at it. */
   turnStartMs: number;
+  /** Whether it has qualified for a hedge, so that it is no longer left to its owner (step 74). */
+  isLate: boolean;
 };
 
 /** Methods without a comment are documented at the functions that implement them. */
@@ -34,6 +35,7 @@ export type RecoverySchedule = {
   /** The undecided instances, as the last sweeps and drains have seen them. */
   readonly stuck: ReadonlyMap<InstanceId, Readonly<Stuck>>;
   recordUndecided(id: InstanceId, record: InstanceRecord | null): void;
+  recordLate(id: InstanceId, record: InstanceRecord | null): void;
   /** Called when this process starts a recovery of the instance, for the backoff. */
   recordAttempt(id: InstanceId): void;
   /** Drops all instances but these. */
@@ -47,6 +49,10 @@ export function createRecoverySchedule(ctx: Context): RecoverySchedule {
   return {
     stuck: all,
     recordUndecided: (id, record) => recordUndecided(ctx, all, id, record),
+    recordLate(id, record) {
+      recordUndecided(ctx, all, id, record);
+      (all.get(id) as Stuck).isLate = true;
+    },
     recordAttempt(id) {
       const stuck = all.get(id) as Stuck;
       stuck.attempts++;
@@ -71,6 +77,7 @@ function recordUndecided(ctx: Context, all: Map<InstanceId, Stuck>, id: Instance
     ballot: null,
     isAccepted: false,
     turnStartMs: now,
+    isLate: false,
   };
   all.set(id, stuck);
   if (record === null) return;
@@ -98,19 +105,21 @@ function turnLeftMs(ctx: Context, stuck: Stuck | undefined): number {
 }
 
 /**
- * Whether this process should recover the instance now. The owner goes first, for seconds if it is reachable: a recovery that reaches a
- * working owner makes its instance a Nop (rule c), and the client's command must be proposed again. Then the voters take turns, so that
+ * Whether this process should recover the instance now. The owner goes first, for seconds if it is reachable: a recovery preempts a
+ * working owner, and may make its instance a Nop (rule c). That wait ends once a hedge has preempted it. Then the voters take turns, so that
  * recoveries rarely duel. There is no wait if the instance blocks execution and its owner cannot finish it. Retries back off exponentially.
  */
 function isDue(ctx: Context, id: InstanceId, stuck: Stuck | undefined): boolean {
   const isOver = hasSuccessor(ctx);
-  // This process finishes the instances that it leads: a recovery would only make it a Nop. In an epoch that is over it cannot.
+  // This process finishes the instances that it leads: a recovery would only preempt it. In an epoch that is over it cannot.
   if (ctx.inFlight.leading.has(id) && !isOver) return false;
   if (stuck === undefined) return false;
   const base = baseMs(ctx);
   const liveOwnerMs = Math.max(base, ctx.limits.ownerTimeoutMs);
-  const leftMs = isLeftToOwner(ctx, id) ? liveOwnerMs : 0;
-  const graceMs = ctx.blocked.urgent.has(id) || isOver ? leftMs : leftMs === 0 ? base : 2 * leftMs;
+  const leftMs = isLeftToOwner(ctx, id) && !(stuck.isLate && stuck.ballot !== null) ? liveOwnerMs : 0;
+  // An unknown payload of a suspected owner may be behind a cut link, so its commit gets time to be fetched (step 73).
+  const isUrgent = ctx.blocked.urgent.has(id) && (leftMs > 0 || stuck.bytes > 0);
+  const graceMs = isUrgent || isOver ? leftMs : leftMs === 0 ? base : 2 * leftMs;
   const backoff =
     stuck.attempts === 0 ? 0 : Math.min(base * 2 ** stuck.attempts, ctx.limits.recoverBackoffMsMax) * (0.5 + ctx.random.next());
   const turn = rank(ctx, id, stuck) * (isOver ? base : base / 2);
@@ -155,8 +164,5 @@ function baseMs(ctx: Context): number {
 
 /** How long a recovery by this replica takes, including the broadcast of its result (step 65a). */
 function drainTurnMs(ctx: Context): number {
-  const link = currentLink(ctx);
-  if (link === null) return ctx.limits.drainTurnMs;
-  const others = link.voters.filter((id) => id !== ctx.identity.replica?.self);
-  return Math.max(ctx.limits.drainTurnMs, 4 * quorumRoundTripMs(ctx, others, thresholds(link.voters.length).slow));
+  return Math.max(ctx.limits.drainTurnMs, 4 * slowQuorumMs(ctx));
 }

@@ -12,7 +12,7 @@ import { readInstances } from "../core/read-instances.ts";
 import { execute, executeBlockedOn } from "../execution/execute.ts";
 import { highestKnown, isBacklogShrinking } from "../sync/catch-up.ts";
 import type { Fetcher } from "../sync/fetch.ts";
-import { createRecoverer, type Recoverer } from "./recover.ts";
+import { createRecoverer, type Recoverer, type RecoveryKind } from "./recover.ts";
 import { createRecoverySchedule, isLeftToOwner, type RecoverySchedule, type Stuck } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
 
@@ -23,7 +23,7 @@ export type Recovery = {
   /** The owners of instances above the executed prefix that this process has not seen executed, as of the last sweep. */
   readonly openColumns: ReadonlySet<ReplicaId>;
   sweep(): Promise<void>;
-  recoverDue(undecided: readonly InstanceId[]): void;
+  recoverDue(undecided: readonly InstanceId[], kind?: RecoveryKind): void;
   openInstances(): { readonly count: number; readonly oldestUndecidedMs: number };
   stuckFor(atLeastMs: number): StuckInstance[];
 };
@@ -47,7 +47,7 @@ export function createRecovery(ctx: Context, fetcher: State["fetcher"], relay: R
     recoverer,
     openColumns: state.openColumns,
     sweep: () => sweep(ctx, state),
-    recoverDue: (undecided) => recoverDue(ctx, state, undecided),
+    recoverDue: (undecided, kind) => recoverDue(ctx, state, undecided, kind),
     openInstances: () => openInstances(ctx, state),
     stuckFor: (atLeastMs) => stuckFor(ctx, state, atLeastMs),
   };
@@ -80,7 +80,7 @@ async function sweep(ctx: Context, state: State): Promise<void> {
   // A blocked instance is committed. So its blocker is read instead, which may have no record here.
   const { by, on, later } = ctx.blocked;
   const hasBegun = (id: InstanceId) => (later.get(id) ?? 0) <= replica.epoch;
-  const toCheck = [...new Set([...unknown.filter((id) => !by.has(id) && hasBegun(id)), ...ctx.blocked.urgent, ...on.keys()])];
+  const toCheck = [...new Set([...unknown.filter((id) => !by.has(id) && hasBegun(id)), ...ctx.blocked.urgent.keys(), ...on.keys()])];
   const executed = ctx.executed.frontier();
   for await (const [id, record] of readInstances(ctx, toCheck)) {
     if (ctx.executed.has(id)) ctx.blocked.clearUrgent(id);
@@ -132,13 +132,16 @@ function stuckFor(ctx: Context, state: State, atLeastMs: number): StuckInstance[
 }
 
 /** Starts a recovery for each of these undecided instances that it is this process's turn to recover. */
-function recoverDue(ctx: Context, state: State, undecided: readonly InstanceId[]): void {
+function recoverDue(ctx: Context, state: State, undecided: readonly InstanceId[], kind: RecoveryKind = "recovery"): void {
   const { schedule, recoverer, fetcher } = state;
   const { stuck } = schedule;
   const firstSeen = (id: InstanceId) => stuck.get(id)?.firstSeenMs ?? 0;
   for (const id of undecided) if (!stuck.has(id)) schedule.recordUndecided(id, null);
+  // Step 74: the first ballot needs no turn. Voters that hedge together all take counter 1, and nothing preempts the highest of them.
+  const isFirst = (id: InstanceId): boolean => stuck.get(id)?.ballot === null && stuck.get(id)?.attempts === 0;
+  const isDue = kind === "hedge" ? isFirst : schedule.isDue;
   const due = undecided
-    .filter((id) => !recoverer.running.has(id) && schedule.isDue(id) && !fetcher.canBeFetched(id))
+    .filter((id) => !recoverer.running.has(id) && isDue(id) && !fetcher.canBeFetched(id))
     .sort((a, b) => firstSeen(a) - firstSeen(b) || a - b);
   let bytesInFlight = 0;
   let largeWaits = false;
@@ -146,14 +149,14 @@ function recoverDue(ctx: Context, state: State, undecided: readonly InstanceId[]
   for (const id of due) {
     if (recoverer.running.size >= ctx.limits.recoveriesMax || !mayRecover(ctx)) return;
     // Under load all open instances may look old at once. To recover them all, while their owners work on them, would only add to the load.
-    if (isLeftToOwner(ctx, id) && recoverer.running.size >= ctx.limits.recoveriesOfLivingMax) continue;
+    if (kind !== "hedge" && isLeftToOwner(ctx, id) && recoverer.running.size >= ctx.limits.recoveriesOfLivingMax) continue;
     const bytes = largeBytes(stuck.get(id), ctx.limits);
     // Start large values in order of age. Otherwise newer ones could starve one that has to wait.
     largeWaits ||= bytes > 0 && bytesInFlight > 0 && bytesInFlight + bytes > ctx.limits.recoveriesBytesMax;
     if (bytes > 0 && largeWaits) continue;
     bytesInFlight += bytes;
     schedule.recordAttempt(id);
-    void recoverer.recover(id);
+    void recoverer.recover(id, kind);
   }
 }
 

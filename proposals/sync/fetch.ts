@@ -43,6 +43,9 @@ export type Fetcher = {
   isGone(epoch: Epoch, ids: readonly InstanceId[]): boolean;
   unlessBusy(peer: ReplicaId, walk: () => Promise<unknown>): Promise<void>;
   fetchFrom(peer: ReplicaId, ids: readonly InstanceId[]): Promise<Fetched>;
+  fetchCommitted(peer: ReplicaId, ids: readonly InstanceId[]): Promise<number>;
+  /** Whether a fetch from this peer is in progress. */
+  isBusy(peer: ReplicaId): boolean;
   /** Frees what is remembered about instances that are executed by now. */
   dropExecuted(): void;
 };
@@ -56,6 +59,8 @@ export function createFetcher(ctx: Context): Fetcher {
     isGone: (epoch, ids) => isGone(ctx, fetching, epoch, ids),
     unlessBusy: (peer, walk) => unlessBusy(ctx, fetching, peer, walk),
     fetchFrom: (peer, ids) => fetchFrom(ctx, fetching, peer, ids),
+    fetchCommitted: (peer, ids) => fetchCommitted(ctx, fetching, peer, ids),
+    isBusy: (peer) => fetching.from.has(peer),
     dropExecuted() {
       for (const id of fetching.lacking.keys()) if (ctx.executed.has(id)) fetching.lacking.delete(id);
     },
@@ -132,6 +137,25 @@ async function fetchFrom(ctx: Context, fetching: Fetching, peer: ReplicaId, ids:
     if (2 * newlyCommitted < page.length) left = rotated(left, Math.floor(ctx.random.next() * left.length));
   }
   return fetched;
+}
+
+/**
+ * Step 73: fetches one page of instances, of which the peer may have committed only a few. Never rejects.
+ * @returns how many of them were not committed here before
+ */
+async function fetchCommitted(ctx: Context, fetching: Fetching, peer: ReplicaId, ids: readonly InstanceId[]): Promise<number> {
+  let newlyCommitted = 0;
+  await unlessBusy(ctx, fetching, peer, async () => {
+    const wanted = ids.filter((id) => isWanted(ctx, fetching, peer, id)).slice(0, ctx.limits.pageEntriesMax);
+    fetching.from.set(peer, { ids: new Set(wanted), sinceMs: ctx.clock.monotonicMs() });
+    const requested = await undecided(ctx, wanted);
+    if (requested.length === 0) return;
+    ctx.meter.count("epoxy_hedges_total", { kind: "fetch" });
+    // A mostly empty page says nothing about the right size for a catch-up.
+    const page = await requestPage(ctx, { ...fetching, counts: new Map() }, peer, requested);
+    newlyCommitted = await commitPage(ctx, page ?? []);
+  });
+  return newlyCommitted;
 }
 
 /** Whether to request the instance from this peer now. */

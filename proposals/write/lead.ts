@@ -11,6 +11,7 @@ import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
 import { quorumRoundTripMs, roundTripMs } from "../core/round-trips.ts";
 import { commitLearned, commitOwn, commitReported, commitValue, transactWithRetry } from "../execution/commit.ts";
+import { isCommittedHere } from "../sync/fetch.ts";
 import type { Contention } from "./contention.ts";
 import { fastPathDeadlineMs, isFastPathNear } from "./fast-path.ts";
 
@@ -33,6 +34,8 @@ export async function leadOrLeave(ctx: Context, contention: Contention, own: Sub
     about(ctx.log, { instance: own.id, epoch: own.epoch }).warn({ error: String(error) }, "leading failed; recovery will finish it");
   } finally {
     ctx.inFlight.stopLeading(own.id);
+    // A recovery has taken over, and its Commit may not reach this replica (step 72).
+    if (!isCommittedHere(ctx, own.id)) ctx.blocked.markUrgent(own.id);
   }
 }
 

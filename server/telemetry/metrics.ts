@@ -60,7 +60,12 @@ export const METRICS = {
     help: "Instances committed by this process, by path. nop: the instance was abandoned and does nothing.",
     labels: ["path"],
   },
-  epoxy_recoveries_total: { type: "counter", help: "Recoveries of instances that this process began.", labels: [] },
+  epoxy_recoveries_total: { type: "counter", help: "Recoveries of instances that this process began, without hedges.", labels: [] },
+  epoxy_hedges_total: {
+    type: "counter",
+    help: "Fetches and recoveries that this process began because an instance blocked others and its owner was slow or unreachable.",
+    labels: ["kind"],
+  },
   epoxy_instances_dropped_total: {
     type: "counter",
     help: "Instances dropped because every member has executed them, or the log was truncated.",

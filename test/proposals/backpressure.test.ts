@@ -19,6 +19,8 @@ const OVERDUE_MS = 400;
 /** A cluster in which `stall` leaves an instance of datacenter 2 undecided at datacenter 1 until it is released. */
 async function stalling(t) {
   const { cluster, urlOf } = await virtualDatacenters(t);
+  // A hedge would fetch the stalled instance from datacenter 3.
+  cluster.limits.hedgeAfterMs = 1e9;
   const stalled = new Set();
   let isStalling = false;
   cluster.intercept(({ from, to, request }) => {

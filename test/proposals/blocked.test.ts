@@ -12,7 +12,7 @@ const [a, b, c, d] = [1, 2, 3, 4] as InstanceId[] as [InstanceId, InstanceId, In
 
 describe("a blocked instance", () => {
   test("is released once, by its blocker", () => {
-    const blocked = createBlocked();
+    const blocked = createBlocked({ monotonicMs: () => 0 });
     blocked.block(a, d);
     blocked.block(b, d);
     blocked.block(c, a);
@@ -22,7 +22,7 @@ describe("a blocked instance", () => {
   });
 
   test("waits for one blocker at a time, the one named last", () => {
-    const blocked = createBlocked();
+    const blocked = createBlocked({ monotonicMs: () => 0 });
     blocked.block(a, c);
     blocked.block(a, d);
     assert.deepEqual(blocked.release(c), []);
@@ -30,7 +30,7 @@ describe("a blocked instance", () => {
   });
 
   test("is no longer tracked once it is unblocked", () => {
-    const blocked = createBlocked();
+    const blocked = createBlocked({ monotonicMs: () => 0 });
     blocked.block(a, d);
     blocked.unblock(a);
     blocked.unblock(a);

@@ -5,8 +5,8 @@ import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { formed, type Process, set, until } from "../support/virtual-cluster.ts";
 
 describe("an instance that holds up others", () => {
-  test("63: is left to a reachable owner, also by another process of the owner's replica", async (t) => {
-    const cluster = await formed(t);
+  test("63: without a hedge, is left to a reachable owner, also by another process of the owner's replica", async (t) => {
+    const cluster = await formed(t, { limits: { hedgeAfterMs: 1e9 } });
     const [leading] = cluster.datacenter(1).processes;
     await cluster.start(1);
     const recovered: InstanceId[] = [];

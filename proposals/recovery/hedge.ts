@@ -1,0 +1,229 @@
+/**
+ * Hedging (PROPOSAL 72 to 76). Once an instance has blocked execution or a read for longer than a healthy owner needs, this process fetches
+ * it from another voter and recovers it, without waiting for the failure detector.
+ */
+import { frontierSlot } from "../../protocol/frontier.ts";
+import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
+import type { InstanceId, InstanceRecord, ReplicaId, Slot } from "../../protocol/types.ts";
+import { valueWeight } from "../../protocol/wire/weight.ts";
+import { busyMs } from "../core/batch-delay.ts";
+import { type Context, currentLink, respondedSince, suspected } from "../core/context.ts";
+import { beyondMs } from "../core/quorum-call.ts";
+import { readInstances } from "../core/read-instances.ts";
+import { otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
+import { executeBlockedOn } from "../execution/execute.ts";
+import { lagBehind } from "../sync/catch-up.ts";
+import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
+import { within } from "../timers.ts";
+import { createHedgeGuard, type HedgeGuard, hasRecentQuorum } from "./hedge-guard.ts";
+import { isTooLargeToRelay } from "./relay.ts";
+import type { Recovery } from "./sweep.ts";
+
+/** The two halves of a background loop. */
+export type Hedger = Pick<HedgeGuard, "timed"> & {
+  /** Does no I/O unless an instance is late, or its owner is unreachable. */
+  step(): Promise<void>;
+  /** Resolves when the next step is due. It sets no timer while nothing is blocked. */
+  sleep(): Promise<void>;
+};
+
+type Dependencies = { readonly recovery: Pick<Recovery, "schedule" | "recoverDue">; readonly fetcher: Fetcher };
+
+type State = Dependencies & {
+  readonly guard: HedgeGuard;
+  /** The owners whose instances are being fetched. */
+  readonly fetching: Set<ReplicaId>;
+  /** Until when each owner's blockers are fetched without a delay, because its Commits did not arrive. */
+  readonly bypassedUntilMs: Map<ReplicaId, number>;
+  /** Until when each owner gets a shorter delay, because one of its instances was late. */
+  readonly slowUntilMs: Map<ReplicaId, number>;
+};
+
+/** The instances of one owner that block something here, the oldest first. */
+type Blockers = Map<ReplicaId, [InstanceId, ...InstanceId[]]>;
+
+export function createHedger(ctx: Context, parts: Dependencies): Hedger {
+  const { clock, limits, stop } = ctx;
+  const state: State = { ...parts, guard: createHedgeGuard(ctx), fetching: new Set(), bypassedUntilMs: new Map(), slowUntilMs: new Map() };
+  let wake = (): void => {};
+  stop.signal.addEventListener("abort", () => wake());
+  return {
+    timed: state.guard.timed,
+    async step() {
+      for (const [owner, ids] of blockers(ctx)) await hedgeOwner(ctx, state, owner, ids);
+    },
+    async sleep() {
+      if (blockers(ctx).size === 0 && !stop.signal.aborted)
+        await new Promise<void>((resolve) => {
+          wake = resolve;
+          ctx.blocked.onUrgent(resolve);
+        });
+      const leftMs = [...blockers(ctx)].map(([owner, [oldest]]) => lateAfterMs(ctx, state, owner) - waitedMs(ctx, oldest));
+      // An instance that begins to block during the sleep must not be overslept.
+      const isDegraded = otherVoters(ctx).some((id) => isBypassed(ctx, state, id) || isSlow(ctx, state, id));
+      const longestMs = isDegraded ? limits.hedgeEveryMs : limits.hedgeAfterMs;
+      const ms = Math.ceil(Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))));
+      await state.guard.timed(() => clock.sleep(ms, stop.signal), ms);
+    },
+  };
+}
+
+/** Leaves out what has waited so long that the sweep is in charge, so that an instance that stays stuck causes no polling. */
+function blockers(ctx: Context): Blockers {
+  const byOwner: Blockers = new Map();
+  const oldestMs = ctx.clock.monotonicMs() - ctx.limits.ownerTimeoutMs;
+  for (const [id, sinceMs] of ctx.blocked.urgent) {
+    if (sinceMs < oldestMs || !isMissing(ctx, id)) continue;
+    const ids = byOwner.get(ownerOf(id));
+    if (ids === undefined) byOwner.set(ownerOf(id), [id]);
+    else if (ids.length < ctx.limits.recoveriesMax) ids.push(id);
+  }
+  return byOwner;
+}
+
+function isMissing(ctx: Context, id: InstanceId): boolean {
+  return !isCommittedHere(ctx, id) && !ctx.inFlight.leading.has(id);
+}
+
+function waitedMs({ clock, blocked }: Context, id: InstanceId): number {
+  return clock.monotonicMs() - (blocked.urgent.get(id) ?? Infinity);
+}
+
+/** Step 72: the time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one round. */
+function delayMs(ctx: Context, owner: ReplicaId): number {
+  const { clock, limits } = ctx;
+  const others = otherVoters(ctx);
+  const quorumMs = slowQuorumMs(ctx);
+  const ownerMs = others.includes(owner) ? roundTripMs(ctx, owner) : 2 * quorumMs;
+  const decisionMs = ownerMs + (others.length <= 2 ? quorumMs : Math.max(ownerMs, 2 * quorumMs));
+  return Math.max(limits.hedgeAfterMs, decisionMs) + busyMs(clock, limits.hedgeBusyMs, limits);
+}
+
+/** Step 72b: a slow owner loses the margin. A request has already taken one round trip when it begins to wait. */
+function lateAfterMs(ctx: Context, state: State, owner: ReplicaId): number {
+  return delayMs(ctx, owner) - (isSlow(ctx, state, owner) ? slowQuorumMs(ctx) : 0);
+}
+
+function isSlow(ctx: Context, state: State, owner: ReplicaId): boolean {
+  return ctx.clock.monotonicMs() < (state.slowUntilMs.get(owner) ?? -Infinity);
+}
+
+function sinceRequestMs({ clock, health }: Context, owner: ReplicaId): number {
+  return clock.monotonicMs() - (health.get(owner)?.lastRequestMs ?? -Infinity);
+}
+
+function heartbeatOverdueMs(ctx: Context, owner: ReplicaId): number {
+  return ctx.limits.syncEveryMs + delayMs(ctx, owner);
+}
+
+function isResponding(ctx: Context, owner: ReplicaId): boolean {
+  return respondedSince(ctx, owner, ctx.clock.monotonicMs() - heartbeatOverdueMs(ctx, owner));
+}
+
+/** Step 72a: a heartbeat is overdue in either direction. A lasting lack of requests only means that another process receives them. */
+function isSilent(ctx: Context, owner: ReplicaId): boolean {
+  const sinceMs = sinceRequestMs(ctx, owner);
+  return !isResponding(ctx, owner) || (sinceMs > heartbeatOverdueMs(ctx, owner) && sinceMs < 2 * ctx.limits.quorumLostMs);
+}
+
+function isBypassed(ctx: Context, state: State, owner: ReplicaId): boolean {
+  return suspected(ctx, owner) || ctx.clock.monotonicMs() < (state.bypassedUntilMs.get(owner) ?? -Infinity);
+}
+
+/** Step 75: a drain, a resync and a catch-up fetch and recover by their own rules. */
+function isUpToDate(ctx: Context): boolean {
+  if (ctx.identity.chain.at(-1) !== currentLink(ctx) || ctx.votingGuard.suspension() !== null) return false;
+  return ctx.readiness.backlog() === 0 && lagBehind(ctx) <= ctx.limits.pageEntriesMax;
+}
+
+async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<void> {
+  const afterMs = lateAfterMs(ctx, state, owner);
+  const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs);
+  const bypassed = isBypassed(ctx, state, owner);
+  if ((late.length === 0 && !bypassed) || state.guard.isStalled() || !isUpToDate(ctx)) return;
+  // Step 76: under overload every instance is late, and hedges would only add work.
+  if (!isSilent(ctx, owner) && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
+  if (bypassed) void fetchAround(ctx, state, owner, ids);
+
+  const records = await state.guard.timed(() => readUndecided(ctx, late));
+  const hedged = [...records].filter(([id, record]) => graceMs(ctx, owner, record) <= waitedMs(ctx, id) - afterMs);
+  const mayBeLost = sinceRequestMs(ctx, owner) >= afterMs && [...records.values()].includes(null);
+  if (!bypassed && (hedged.length > 0 || mayBeLost))
+    void fetchAround(ctx, state, owner, ids).then((count) => {
+      if (count > 0) state.bypassedUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
+    });
+
+  if (!recoverAll(ctx, state, hedged)) return;
+  state.slowUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
+  const others = await readUndecided(ctx, await furtherBlockers(ctx, state, owner, ids));
+  recoverAll(
+    ctx,
+    state,
+    [...others].filter(([, record]) => graceMs(ctx, owner, record) <= afterMs),
+  );
+}
+
+/** Step 74a: how much longer a late instance is left to its owner, because its payload may still be in transit. */
+function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null): number {
+  const value = record?.value ?? record?.initPayload ?? null;
+  // Behind a cut link, the owner commits with other voters.
+  if (isSilent(ctx, owner)) return value === null && !isResponding(ctx, owner) ? 3 * delayMs(ctx, owner) : 0;
+  return value === null || isTooLargeToRelay(valueWeight(value)) ? Infinity : beyondMs(valueWeight(value), ctx.limits);
+}
+
+/** Also resumes what waited for the others: a Commit arrives at only one process of this replica. */
+async function readUndecided(ctx: Context, ids: readonly InstanceId[]): Promise<Map<InstanceId, InstanceRecord | null>> {
+  const records = new Map<InstanceId, InstanceRecord | null>();
+  for await (const [id, record] of readInstances(ctx, ids)) if (record?.phase !== "committed") records.set(id, record);
+  const committed = ids.filter((id) => !records.has(id));
+  for (const id of committed) ctx.blocked.clearUrgent(id);
+  executeBlockedOn(ctx, ...committed).catch(ctx.fatal);
+  return records;
+}
+
+/** @returns whether any of them was not late before */
+function recoverAll(ctx: Context, { recovery, guard }: State, records: readonly (readonly [InstanceId, InstanceRecord | null])[]): boolean {
+  if (records.length === 0 || guard.isStalled() || !hasRecentQuorum(ctx)) return false;
+  const isNew = records.some(([id]) => recovery.schedule.stuck.get(id)?.isLate !== true);
+  for (const [id, record] of records) recovery.schedule.recordLate(id, record);
+  recovery.recoverDue(
+    records.map(([id]) => id),
+    "hedge",
+  );
+  return isNew;
+}
+
+/** Step 74b. Execution names only a few blockers at a time, and each further group would cost another delay. */
+async function furtherBlockers(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<InstanceId[]> {
+  const found = new Set(ids);
+  const waiting = [...ctx.blocked.by.keys()].slice(-ctx.limits.catchUpBatch);
+  for await (const [, record] of readInstances(ctx, waiting)) for (const id of record?.deps.explicit ?? []) found.add(id);
+  if (isSilent(ctx, owner)) for (const id of await ctx.scanOpen()) found.add(id);
+  const isNew = (id: InstanceId): boolean => isMissing(ctx, id) && state.recovery.schedule.stuck.get(id)?.isLate !== true;
+  return [...found].filter((id) => ownerOf(id) === owner && isNew(id)).slice(0, ctx.limits.recoveriesMax);
+}
+
+/**
+ * Step 73. The page reaches beyond the blockers, since each commit would reveal the next missing one. Never rejects.
+ * @returns how many instances it committed
+ */
+async function fetchAround(ctx: Context, { fetcher, fetching }: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<number> {
+  const peers = otherVoters(ctx).filter((id) => id !== owner && !suspected(ctx, id) && !fetcher.isBusy(id));
+  const [peer] = peers.sort((a, b) => roundTripMs(ctx, a) - roundTripMs(ctx, b));
+  if (peer === undefined || fetching.has(owner)) return 0;
+  const top = Math.max(...ids.map(slotOf)) + ctx.limits.hedgeFetchAhead;
+  const after = Math.max(frontierSlot(ctx.executed.frontier(), owner), top - ctx.limits.pageEntriesMax);
+  const column = Array.from({ length: top - after }, (_, i) => instanceId(owner, (after + 1 + i) as Slot));
+  fetching.add(owner);
+  // If the peer does not reply, it stays busy, so the next fetch goes to another one.
+  const count = await within(
+    ctx.clock,
+    delayMs(ctx, peer),
+    fetcher.fetchCommitted(
+      peer,
+      [...new Set([...ids, ...column])].sort((a, b) => a - b),
+    ),
+  );
+  fetching.delete(owner);
+  return count ?? 0;
+}
