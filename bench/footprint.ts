@@ -7,8 +7,6 @@
  *   --keys N          new keys of the load, in batches of 500, with values of 100 bytes; default 750000
  *   --port N          the first of 400; default 17900
  */
-import { existsSync } from "node:fs";
-import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type BenchCluster, startBenchCluster } from "../cli/bench/local-cluster.ts";
 import { cpuSecondsOf } from "../cli/bench/process-usage.ts";
@@ -17,7 +15,7 @@ import { table } from "../cli/output.ts";
 import { launcher } from "../cli/package-root.ts";
 import { createClient } from "../epoxy-client/src/client.ts";
 import { readOptions } from "../scripts/options.mjs";
-import { buildCommit } from "./etcd/programs.ts";
+import { baselineLauncher } from "./etcd/programs.ts";
 import { formatNumber } from "./paired/report.ts";
 import { runBenchmark, withScope } from "./paired/run.ts";
 import { peakMiBOf } from "./run-epoxy.ts";
@@ -86,8 +84,7 @@ await runBenchmark(async (signal) => {
   const parts = all.filter(({ name }) => name === (only ?? name));
   if (parts.length === 0) throw new UsageError(`--only must be idle or load, not "${only}"`);
   if (baseline === undefined) throw new UsageError("--baseline is missing: give a commit, or the folder of a built checkout");
-  const root = existsSync(join(baseline, "cli", "epoxy.mjs")) ? resolve(baseline) : (await buildCommit(baseline, signal)).root;
-  const programs = [join(root, "cli", "epoxy.mjs"), launcher];
+  const programs = [await baselineLauncher(baseline, signal), launcher];
   for (const { datacenters, measure } of parts) {
     const [before = {}, after = {}] = await withScope(signal, async (scope) => {
       const starting = programs.map((program, index) =>

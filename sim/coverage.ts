@@ -1,6 +1,7 @@
 /** Coverage counters of a run: the faults injected, the writes at which processes crashed, and the protocol rules that were applied. */
+import { sameDeps } from "../protocol/deps.ts";
 import type { PeerReply, PeerRequest } from "../protocol/messages.ts";
-import type { Ballot, InstanceId, RecordKind, Records } from "../protocol/types.ts";
+import type { Ballot, Deps, Epoch, InstanceId, RecordKind, Records } from "../protocol/types.ts";
 
 /** The groups in report order, each with the events that a campaign is expected to reach. */
 const GROUPS = {
@@ -10,11 +11,15 @@ const GROUPS = {
     "one isolated",
     "halves",
     "one way",
+    "one link",
     "bridge",
     "flapping",
     "clock",
     "hours pass",
     "pause",
+    "frozen server",
+    "slow store",
+    "hanging store",
     "suspend",
     "blink",
     "datacenter lost",
@@ -34,7 +39,10 @@ const GROUPS = {
   "died after": ["initial", "preaccepted", "accepted", "committed", "executed", "replica", "chain", "close", "progress", "slots", "value"],
   commit: ["fast", "slow", "nop"],
   "short commit": ["acknowledged", "payload missing"],
-  rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command", "24a"],
+  rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command", "k", "l", "24a"],
+  /** With three voters, rule k takes the place of nearly every Validate. */
+  validate: ["4 voters", "5 voters"],
+  hedge: ["recovery", "fetch"],
   build: ["without 24a"],
   snapshot: ["page", "partial page", "changes", "partial changes", "record lost", "record lost without a digest", "restarted"],
   payload: ["of one request", "of several", "with an idempotency key"],
@@ -53,7 +61,7 @@ type Counts = ReadonlyMap<string, number>;
 export type Coverage = {
   count(group: Group, what: string): void;
   counts(): Counts;
-  request(request: PeerRequest): void;
+  request(request: PeerRequest, votersIn: (epoch: Epoch) => number): void;
   reply(request: PeerRequest, reply: PeerReply): void;
   /** A record was written to storage. */
   wrote<K extends RecordKind>(datacenter: number, kind: K, record: Records[K] | null): void;
@@ -62,6 +70,7 @@ export type Coverage = {
   died(datacenter: number): void;
 };
 
+type Accept = Extract<PeerRequest, { kind: "accept" }>;
 /** What is known of one ballot of one recovery. */
 type Round = { foundCommitted: boolean; foundAccepted: boolean; validated: boolean; proposed: boolean };
 
@@ -69,6 +78,10 @@ export function createCoverage(): Coverage {
   const counts = new Map<string, number>();
   const rounds = new Map<string, Round>();
   const waiting = new Set<InstanceId>();
+  /** D0 of each instance. */
+  const initialDeps = new Map<InstanceId, Deps>();
+  /** The instances for which an Accept has been sent. Rule b can apply only to these. */
+  const offered = new Set<InstanceId>();
   const written = new Map<number, Set<string>>();
 
   const count = (group: Group, what: string) => {
@@ -81,28 +94,41 @@ export function createCoverage(): Coverage {
     rounds.set(name, round);
     return round;
   };
-  /** Infers the recovery rule from the proposed value and the earlier messages of the round. */
-  const propose = ({ id, ballot, value }: Extract<PeerRequest, { kind: "accept" }>) => {
-    const round = roundOf(id, ballot);
-    if (round.proposed) return;
-    round.proposed = true;
-    if (!round.validated) count("rule", round.foundAccepted ? "b" : "c or e");
-    else if (waiting.has(id)) count("rule", value === "nop" ? "j Nop" : "j command");
-    else count("rule", value === "nop" ? "g or h" : "f");
+  /** Infers the recovery rule from the proposed value and the earlier messages. The coordinator's reply to itself is no message. */
+  const ruleOf = ({ id, value, deps }: Accept, { validated, foundAccepted }: Round): string => {
+    const hasOtherDeps = !sameDeps(deps, initialDeps.get(id) ?? deps);
+    if (validated && value === "nop") return waiting.has(id) ? "j Nop" : "g or h";
+    if (validated && hasOtherDeps) return "l after Validate";
+    if (validated) return waiting.has(id) ? "j command" : "f";
+    if (foundAccepted) return "b";
+    if (value === "nop") return "c or e";
+    if (offered.has(id) || !initialDeps.has(id)) return "b or k or l";
+    return hasOtherDeps ? "l" : "k";
+  };
+  const propose = (accept: Accept) => {
+    const round = accept.ballot.counter > 0 ? roundOf(accept.id, accept.ballot) : null;
+    if (round?.proposed === false) {
+      round.proposed = true;
+      count("rule", ruleOf(accept, round));
+    }
+    offered.add(accept.id);
   };
   return {
     count,
     counts: () => counts,
-    request(request) {
+    request(request, votersIn) {
       if (request.kind === "preAccept") {
+        initialDeps.set(request.id, request.deps);
         const { entries } = request.payload;
         const requests = entries.filter(({ commands }) => commands[0]?.kind !== "above");
         count("payload", requests.length > 1 ? "of several" : "of one request");
         if (entries.some(({ idempotency }) => idempotency !== null)) count("payload", "with an idempotency key");
-      } else if (request.kind === "accept" && request.ballot.counter > 0) propose(request);
+      } else if (request.kind === "accept") propose(request);
       else if (request.kind === "validate") {
         const round = roundOf(request.id, request.ballot);
-        if (!round.validated) count("rule", "d");
+        if (round.validated) return;
+        count("rule", "d");
+        count("validate", `${votersIn(request.epoch)} voters`);
         round.validated = true;
       } else if (request.kind === "waiting" && !waiting.has(request.id)) {
         waiting.add(request.id);
@@ -153,6 +179,11 @@ const PER_RUN = ["rule: 24a", "short commit: acknowledged", "short commit: paylo
 export function reachedInRun(counts: Counts): readonly string[] {
   const reached = PER_RUN.filter((name) => counts.has(name));
   return reached.length === PER_RUN.length ? [...reached, "all of these"] : reached;
+}
+
+/** The counts that show how instances were recovered, for the reports of the other campaigns. */
+export function recoveryCounts(counts: Counts): Counts {
+  return new Map([...counts].filter(([name]) => /^(?:rule|validate|hedge): /.test(name)));
 }
 
 /** One line per group, followed by the events that were never reached. */

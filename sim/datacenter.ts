@@ -144,6 +144,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     meter: {
       count: (name, labels) => {
         if (name === "epoxy_commits_total") world.coverage.count("commit", labels?.["path"] ?? "");
+        if (name === "epoxy_hedges_total") world.coverage.count("hedge", labels?.["kind"] ?? "");
         if (name === "epoxy_log_truncations_total") world.coverage.count("outage", "epoch ended");
       },
       observe: () => {},
@@ -202,6 +203,14 @@ function createClock({ world, busyShare: shareOf }: DatacenterDeps, datacenter: 
 /** For how much longer the process is paused or its machine is suspended. */
 export function pausedMs({ datacenter, pausedUntilMs }: Process, nowMs: number): number {
   return Math.max(0, datacenter.suspended.untilMs - nowMs, pausedUntilMs - nowMs);
+}
+
+/** The longest time for which sim/faults.ts freezes a server or slows a store. */
+export const STALL_MS_MAX = 4_000;
+
+/** The virtual time until which its store is slow or one of its processes is frozen. */
+export function stalledUntilMs({ slowStore, processes }: SimDatacenter): number {
+  return Math.max(slowStore.untilMs, ...processes.map(({ pausedUntilMs }) => pausedUntilMs));
 }
 
 /** The virtual time so far, minus the time for which the datacenter was suspended. */

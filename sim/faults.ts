@@ -1,9 +1,9 @@
-/** Random fault injection: partitions, crashes, clock skew, lost storage and membership changes. */
+/** Random fault injection: partitions, crashes, stalls, clock skew, lost storage and membership changes. */
 
 import { fixedLimits } from "../protocol/limits.ts";
 import { thresholds } from "../protocol/quorum.ts";
 import type { Cluster } from "./cluster.ts";
-import { running, type SimDatacenter, suspend } from "./datacenter.ts";
+import { running, type SimDatacenter, STALL_MS_MAX, stalledUntilMs, suspend } from "./datacenter.ts";
 import type { Ledger } from "./invariants/ledger.ts";
 import type { Rng } from "./random.ts";
 import { pause, type World } from "./world.ts";
@@ -20,13 +20,14 @@ export type Faults = {
   readonly hours: number;
 };
 
-const KINDS = { partition: 30, crash: 25, crashAll: 3, clock: 8, pause: 6, suspend: 4, blink: 5, calm: 8 } as const;
+const KINDS = { partition: 35, crash: 25, stall: 20, crashAll: 3, clock: 8, pause: 6, suspend: 4, blink: 5, calm: 8 } as const;
 const HOUR_MS = 3_600_000;
 const WRONG_HOURS = [0, 1, -1, 5, -5, 30, -30, 72, -72] as const;
-const PARTITIONS = { "one isolated": 30, halves: 20, "one way": 25, bridge: 10 } as const;
+const PARTITIONS = { "one isolated": 30, halves: 20, "one way": 25, bridge: 10, "one link": 20 } as const;
+const STALLS = ["frozen server", "slow store", "hanging store"] as const;
 
 export type FaultDeps = { readonly world: World; readonly cluster: Cluster; readonly ledger: Ledger; readonly faults: Faults };
-export type FaultInjector = { /** Ends all faults: restarts crashed processes and heals partitions. */ stop(): void };
+export type FaultInjector = { /** Restarts crashed processes and heals partitions. Stalls end by themselves. */ stop(): void };
 
 export function startFaults(deps: FaultDeps): FaultInjector {
   const { world, faults } = deps;
@@ -62,7 +63,7 @@ async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<vo
     if (state.stopped) return;
     const kind = rng.weighted(KINDS);
     world.trace.line([], () => `fault: ${kind}`);
-    if (kind !== "partition" && kind !== "calm") world.coverage.count("fault", kind);
+    if (kind !== "partition" && kind !== "stall" && kind !== "calm") world.coverage.count("fault", kind);
     const here = cluster.datacenters.filter(({ lost }) => !lost);
     switch (kind) {
       case "partition":
@@ -73,6 +74,9 @@ async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<vo
         break;
       case "crashAll":
         crash(deps, rng, state, here);
+        break;
+      case "stall":
+        stall(world, rng, rng.pick(here));
         break;
       case "clock":
         skewClock(deps, rng, rng.pick(here), state);
@@ -95,6 +99,17 @@ async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<vo
         break;
     }
   }
+}
+
+/** A gray failure: the datacenter stays reachable and loses nothing, but responds late. */
+function stall(world: World, rng: Rng, datacenter: SimDatacenter): void {
+  const [kind, nowMs, servers] = [rng.pick(STALLS), world.schedule.nowMs(), running(datacenter)];
+  if (servers.length === 0 || stalledUntilMs(datacenter) > nowMs) return;
+  const untilMs = nowMs + rng.next() * STALL_MS_MAX;
+  world.coverage.count("fault", kind);
+  world.trace.line([], () => `datacenter ${datacenter.number} has a ${kind} until ${(untilMs / 1000).toFixed(3)} s`);
+  if (kind === "frozen server") rng.pick(servers).pausedUntilMs = untilMs;
+  else datacenter.slowStore = { ms: kind === "slow store" ? rng.pick([100, 500]) : Number.POSITIVE_INFINITY, untilMs };
 }
 
 /** Skews a wall clock. One datacenter may be days off. All others are nearly right, as the clocks of a quorum must be. */
@@ -177,13 +192,16 @@ function drawPartition(
 ): (readonly [SimDatacenter, SimDatacenter])[] {
   const shuffled = rng.shuffle(datacenters);
   const [one, two] = shuffled as [SimDatacenter, SimDatacenter];
+  const others = shuffled.slice(1);
   const both = (a: readonly SimDatacenter[], b: readonly SimDatacenter[]) =>
     a.flatMap((x) => b.flatMap((y) => [[x, y] as const, [y, x] as const]));
   switch (kind) {
     case "one isolated":
-      return both([one], shuffled.slice(1));
+      return both([one], others);
     case "one way":
-      return rng.chance(0.5) ? [[one, two]] : shuffled.slice(1).map((to) => [one, to] as const);
+      return rng.pick([[[one, two] as const], others.map((to) => [one, to] as const), others.map((from) => [from, one] as const)]);
+    case "one link":
+      return both([one], [two]);
     case "bridge": {
       // The first datacenter reaches both sides, which cannot reach each other.
       const middle = Math.floor(shuffled.length / 2);

@@ -3,6 +3,7 @@
  *   --seeds N      how many; default 100         --replicas N    overrides what the seed draws
  *   --from S       the first seed; default 1     --operations N  overrides what the seed draws
  *   --trace        prints each run's trace       --narrow        limits bandwidth in every run, not in a quarter
+ *   --servers N    the servers of each datacenter; by default two in a quarter of the runs, and otherwise one
  *   --forgetting   purges tombstones in every run, not in a third
  *   --leases       adds lease holders to every run, not to four in five
  *   --bounded      adds reads with a bounded age to every run, not to two in five
@@ -18,6 +19,7 @@ const values = readOptions(import.meta.url, {
   seeds: { type: "string", default: "100" },
   from: { type: "string", default: "1" },
   replicas: { type: "string" },
+  servers: { type: "string" },
   operations: { type: "string" },
   trace: { type: "boolean", default: false },
   narrow: { type: "boolean", default: false },
@@ -28,8 +30,13 @@ const values = readOptions(import.meta.url, {
   forgetting: { type: "boolean", default: false },
 });
 const [count, from] = [Number(values.seeds), Number(values.from)];
+if (!/^[1-9]$/.test(values.servers ?? "1")) {
+  console.error("--servers is a number from 1 to 9");
+  process.exit(2);
+}
 const fixed = {
   replicas: values.replicas === undefined ? undefined : Number(values.replicas),
+  servers: values.servers === undefined ? undefined : Number(values.servers),
   operations: values.operations === undefined ? undefined : Number(values.operations),
   narrow: values.narrow || undefined,
   leases: values.leases || undefined,

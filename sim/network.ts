@@ -93,6 +93,13 @@ export function createNetwork(deps: NetworkDeps): Network {
   }
   const passes = (from: SimDatacenter, to: SimDatacenter, loss: number) => !blockedLinks.has(linkId(from, to)) && !rng.chance(loss);
 
+  /** A frozen process handles its messages and timeouts when it resumes. */
+  function whenResumed(process: Process, run: () => void): void {
+    const frozenMs = process.pausedUntilMs - world.schedule.nowMs();
+    if (frozenMs > 0) world.schedule.after(frozenMs, () => void (process.alive && whenResumed(process, run)));
+    else run();
+  }
+
   /** Delivers the request once, to a random server of the destination. */
   function deliver(call: Call, envelope: RequestEnvelope): void {
     const { from, to, request } = call;
@@ -110,7 +117,7 @@ export function createNetwork(deps: NetworkDeps): Network {
       const target = rng.pick(servers);
       world.trace.mix(request.kind, from.datacenter.number, to.number, instanceOf(request) ?? 0);
       world.trace.line(idsOf(request), () => `${from.name} -> ${target.name}  ${short(request)}`);
-      void serve(call, target, envelope);
+      whenResumed(target, () => void serve(call, target, envelope));
     });
   }
   async function serve(call: Call, target: Process, envelope: RequestEnvelope): Promise<void> {
@@ -181,7 +188,7 @@ export function createNetwork(deps: NetworkDeps): Network {
       };
       const fail = (why: string) => {
         end();
-        if (from.alive) reject(new PeerUnreachable(why));
+        if (from.alive) whenResumed(from, () => reject(new PeerUnreachable(why)));
       };
       const abandon = () => fail("abandoned");
       // Bytes keep arriving while a message is on a limited link.
@@ -194,7 +201,7 @@ export function createNetwork(deps: NetworkDeps): Network {
       signal?.addEventListener("abort", abandon);
       const succeed = (response: PeerResponse) => {
         end();
-        resolve(response);
+        whenResumed(from, () => resolve(response));
       };
       deps.onRequest(from, request);
       const call: Call = { from, to: datacenter, request, succeed, fail, inFlight: new Set(), isOver: false };

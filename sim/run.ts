@@ -6,7 +6,7 @@ import { type Backup, startBackups, verifyRestore } from "./backups.ts";
 import { type BoundedRead, startBoundedReads } from "./bounded-reads.ts";
 import { type Clients, startClients, type Workload } from "./clients.ts";
 import { type Cluster, createCluster } from "./cluster.ts";
-import { running, type SimDatacenter } from "./datacenter.ts";
+import { running, type SimDatacenter, stalledUntilMs } from "./datacenter.ts";
 import { startDays } from "./days.ts";
 import type { Driver } from "./driver.ts";
 import { CALM, drawFaultProfile, drawForming } from "./fault-profile.ts";
@@ -34,6 +34,7 @@ export type RunOptions = {
   readonly seed: number;
   /** Drawn from the seed unless given. */
   readonly replicas?: number | undefined;
+  readonly servers?: number | undefined;
   readonly operations?: number | undefined;
   readonly narrow?: boolean | undefined;
   readonly leases?: boolean | undefined;
@@ -173,12 +174,13 @@ function drawPlan(all: Rng, { operations = 200, narrow, ...given }: RunOptions):
   const reconfigurations = rng.chance(0.5) ? rng.between(1, 4) : 0;
   const losses = rng.chance(0.25) ? rng.between(1, 2) : 0;
   const holderRng = all.fork("plan of holders");
+  const drawnServers = rng.chance(0.25) ? 2 : 1;
   return {
     holders: holderRng.chance(0.8) || given.leases === true ? holderRng.between(2, 6) : 0,
     hasBoundedReads: given.bounded ?? all.fork("plan of bounded reads").chance(0.4),
     load: hasLoad ? drawLoad(loadRng) : null,
     outage,
-    servers: rng.chance(0.25) ? 2 : 1,
+    servers: given.servers ?? drawnServers,
     worker: rng.chance(0.2),
     encodes: rng.chance(0.1),
     // Dependency chains need links that are long beside the gaps between requests.
@@ -253,6 +255,7 @@ async function scenario({ world, cluster, observer, plan, history, boundedReads,
   killHolders();
   cluster.faultProfile = CALM;
   injector.stop();
+  await pause(world, Math.max(...cluster.datacenters.map(stalledUntilMs)) - world.schedule.nowMs());
   observer.ledger.calmSinceMs = world.schedule.nowMs();
   world.trace.line([], () => "all faults end");
   const isCalm = () => upgrade.isDone() && days?.isDone() !== false;

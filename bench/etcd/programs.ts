@@ -1,7 +1,7 @@
 /** Finds or builds the programs that the comparison runs. What it builds or installs is kept in the user's cache. */
 import { execFile } from "node:child_process";
 import { existsSync, renameSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CommandError, UsageError } from "../../cli/exit.ts";
 import { packageRoot } from "../../cli/package-root.ts";
@@ -87,6 +87,12 @@ export async function buildCommit(name: string, signal: AbortSignal): Promise<Bu
     await run([process.execPath, join("scripts", "build.mjs")], folder, signal);
   });
   return { root, commit: id.slice(0, 7) };
+}
+
+/** The `epoxy` command of a built checkout, or else of the commit with that name. */
+export async function baselineLauncher(folderOrCommit: string, signal: AbortSignal): Promise<string> {
+  const launcherIn = (root: string) => resolve(root, "cli", "epoxy.mjs");
+  return launcherIn(existsSync(launcherIn(folderOrCommit)) ? folderOrCommit : (await buildCommit(folderOrCommit, signal)).root);
 }
 
 /** The folder gets its name only when it is complete. */

@@ -30,7 +30,7 @@ import type {
   Records,
   ReplicaState,
 } from "../../protocol/types.ts";
-import type { Process, SimDatacenter } from "../datacenter.ts";
+import { type Process, type SimDatacenter, STALL_MS_MAX, stalledUntilMs } from "../datacenter.ts";
 import { short } from "../trace.ts";
 import type { World } from "../world.ts";
 import { checkIndexed, checkInstance, indexed } from "./instance-rules.ts";
@@ -66,7 +66,7 @@ export function createObserver(world: World): Observer {
       };
     },
     onRequest(from, request) {
-      world.coverage.request(request);
+      world.coverage.request(request, (epoch) => ledger.chain[epoch - 1]?.voters.length ?? 0);
       if (request.kind !== "recover") return;
       const mirror = ledger.mirrors.get(from.datacenter.number) as Mirror;
       const key = atBallot(request.id, request.ballot);
@@ -260,7 +260,10 @@ function takeProgress(ledger: Ledger, mirror: Mirror, after: Progress | null): b
     // A learner that is unknown here, or became known only during this write, does not vote yet. It fetches what it lacks from the replicas
     // that knew it when they served its snapshot.
     const knownMs = mirror.members.get(nameOf(other));
-    if (knownMs === undefined || ledger.world.schedule.nowMs() - knownMs < MEMBER_GRACE_MS) continue;
+    if (knownMs === undefined) continue;
+    // A stall keeps the write in flight for longer.
+    const graceMs = MEMBER_GRACE_MS + (stalledUntilMs(mirror.datacenter) > knownMs ? STALL_MS_MAX : 0);
+    if (ledger.world.schedule.nowMs() - knownMs < graceMs) continue;
     if (!frontierWithin(raised, other.progress.executed))
       broken(
         ledger,

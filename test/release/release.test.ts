@@ -75,8 +75,8 @@ test("a third of the runs on real processes have two servers, with every mix of 
   assert.deepEqual([all.length, withTwo.length, new Set(withTwo).size], [51, 17, 4]);
 });
 
-test("every case of the fault campaign is in one step, except the soak on Redis", () => {
-  const commands = steps.flatMap((step) => step.command ?? commandsOf(step)).join(" ");
+test("every case of the fault campaign is in one step with a single build, except the soak on Redis", () => {
+  const commands = steps.flatMap((step) => step.command ?? commandsOf(step)).filter((command) => !command.includes("--baseline")).join(" ");
   const all = suites.flatMap(({ cases }) => cases.map(({ name }) => name));
   assert.deepEqual([...commands.match(/(?<=--case )\S+/g), "soak"].sort(), all.sort());
 });

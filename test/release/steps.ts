@@ -37,13 +37,14 @@ const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
 const citus = () => (hasCitus() ? null : "Citus");
 const containers = ["buildah", "containerd", "runc", "iptables", "conntrack", "ip"];
 
+const lacksCommit = (commit: string) => (spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0 ? null : "the git history");
+
 function upgrade(release: string, commit: string, store?: string): Suite {
-  const isKnown = () => spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0;
   return {
     name: ["upgrade", commit, store].filter(Boolean).join("-"),
     what: `A rolling upgrade from ${release} (${commit}) under load, and back, on ${store === undefined ? "Redis" : "PostgreSQL"}`,
     command: `npm run test:upgrade -- ${commit} ${store ?? ""}`.trim(),
-    lacks: () => (isKnown() ? (store === undefined ? null : postgres()) : "the git history"),
+    lacks: () => lacksCommit(commit) ?? (store === undefined ? null : postgres()),
   };
 }
 
@@ -54,10 +55,11 @@ const onProcesses = (mixes: readonly string[]) => (from: number, count: number, 
 };
 
 /** A seed repeats the choice of faults. Each command has its own report, so that of a failure is kept. */
-const torture = (cases: readonly string[], seed = 1) =>
-  `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed ${seed} --out .epoxy/torture/${cases[0]}`;
+const torture = (cases: readonly string[], seed = 1, report = cases[0]) =>
+  `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed ${seed} --out .epoxy/torture/${report}`;
 const powerLosses = ["outages", "outages-postgres", "power-loss-everysec"];
-const otherCases = suites.flatMap(({ cases }) => cases).filter(({ name }) => !powerLosses.includes(name) && !name.startsWith("soak"));
+const partialFaults = ["partial", "partial-two-servers", "partial-of-five"];
+const otherCases = suites.flatMap(({ cases }) => cases).filter(({ name }) => ![...powerLosses, ...partialFaults].includes(name) && !name.startsWith("soak"));
 const CASES_IN_BATCH = 3;
 
 export const steps: readonly Step[] = [
@@ -136,6 +138,11 @@ export const steps: readonly Step[] = [
     commandOf: (from, count) => `npm run faults -- stack --seeds ${count} --from ${from}`,
   },
   {
+    name: "slowdown",
+    what: "One region's fault delays the others by a bounded number of round trips, in virtual time",
+    command: "npm run faults -- slowdown",
+  },
+  {
     name: "processes",
     what: "The same on real processes, with Redis, PostgreSQL or both, a third with two servers per datacenter",
     runs: 84,
@@ -156,6 +163,17 @@ export const steps: readonly Step[] = [
     what: "Kills and power losses of one datacenter and of all, on Redis and on PostgreSQL",
     command: torture(powerLosses),
     lacks: () => postgres() ?? lacksCompiler(),
+  },
+  {
+    name: "partial-faults",
+    what: "Cut links, one-way partitions, slow stores and frozen servers, on real processes",
+    command: torture(partialFaults),
+  },
+  {
+    name: "mixed-74b961ca",
+    what: "The same in a cluster that mixes this build with 74b961ca",
+    command: `${torture(partialFaults, 1, "baseline")} --baseline 74b961ca`,
+    lacks: () => lacksCommit("74b961ca"),
   },
   {
     name: "soak",

@@ -1,8 +1,9 @@
 /** The faults that clients notice, at random times and at one datacenter at a time. */
 import type { Rng } from "../../../sim/random.ts";
+import { injectPartial, PARTIAL_FAULTS } from "../partial.ts";
 import type { Gateways, Stack } from "./stack.ts";
 
-const KINDS = { pause: 35, partition: 20, crash: 15, slowConnects: 30 } as const;
+const KINDS = { pause: 35, partition: 20, crash: 15, slowConnects: 30, partial: 45 } as const;
 /** Longer than every client-side timeout, so a client that stays at the partitioned datacenter is noticed. */
 const LONG_PARTITION_MS = 30_000;
 
@@ -14,11 +15,15 @@ export async function injectFaults(stack: Stack, rng: Rng, { ms, longPartition }
   while (runtime.nowMs() < endMs) {
     await runtime.sleep(200 + 1_000 * rng.next());
     const [kind, datacenter] = [rng.weighted(KINDS), rng.between(1, 3)];
-    stack.count(`fault: ${kind}`);
+    if (kind !== "partial") stack.count(`fault: ${kind}`);
     // A client gives up on an endpoint after a third of its 10 s, so most pauses outlast that.
     if (kind === "pause") await stack.pause(datacenter, rng.between(2_000, 6_000));
     else if (kind === "slowConnects") background.push(stack.slowConnects(datacenter, rng.between(1_000, 4_000), rng.between(50, 600)));
-    else await stack[kind](datacenter, rng.between(200, 3_000));
+    else if (kind === "partial") {
+      const name = rng.pick(PARTIAL_FAULTS);
+      stack.count(`fault: ${name}`);
+      await injectPartial(stack, rng, { name, datacenter, datacenters: [1, 2, 3] });
+    } else await stack[kind](datacenter, rng.between(200, 3_000));
   }
   if (longPartition) {
     stack.count("fault: long partition");

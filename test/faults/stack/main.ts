@@ -3,12 +3,12 @@
  *   --seeds N      how many runs; default 100    --from S   the first seed; default 1
  *   --processes    on real processes, and not in the simulator; it stops at the first violation
  *   --stores A,B,C with --processes: the store of each datacenter, redis, postgres or citus; default redis,redis,redis
- *   --servers N    with --processes: the servers of each datacenter, 1 or 2; default 1
+ *   --servers N    the servers of each datacenter, 1 or 2; by default 1 on real processes, and drawn by each simulated run
  *   --memory       the simulator's search for collections that grow with finished work
  *   --trace        prints the simulator's trace of each run
  */
 import { readOptions } from "../../../scripts/options.mjs";
-import { reachedInRun } from "../../../sim/coverage.ts";
+import { reachedInRun, recoveryCounts } from "../../../sim/coverage.ts";
 import { startTortureCluster } from "../torture/cluster.ts";
 import { type StoreKind, storeKinds } from "../torture/stores.ts";
 import { runOnProcesses } from "./processes/run.ts";
@@ -67,17 +67,19 @@ function storesOf(option: string | undefined): StoreKind[] {
 }
 
 /** Ends the process with exit code 2 if the option is not valid. */
-function serversOf(option: string | undefined): number {
-  if (option === undefined) return 1;
-  if (values.processes && /^[12]$/.test(option)) return Number(option);
-  console.error("--servers needs --processes, and is 1 or 2. In the simulator, each seed draws the number");
+function serversOf(option: string | undefined): number | undefined {
+  if (option === undefined) return undefined;
+  if (!values.memory && /^[12]$/.test(option)) return Number(option);
+  console.error("--servers is 1 or 2, and cannot be combined with --memory");
   process.exit(2);
 }
 
 async function simulate(seed: number): Promise<string[]> {
   const { violation, trace, coverage } = await (values.memory ? runMemorySeed : runStackSeed)(seed, tally.count, {
     keepsLines: values.trace,
+    servers,
   });
+  for (const [name, times] of recoveryCounts(coverage.counts())) tally.count(name, times);
   for (const name of reachedInRun(coverage.counts())) tally.count(`runs with ${name}`);
   if (values.trace) console.log(trace.about([], Number.POSITIVE_INFINITY).join("\n"));
   return violation === null ? [] : [`${violation.invariant} at ${(violation.atMs / 1000).toFixed(3)} s: ${violation.message}`];

@@ -2,6 +2,7 @@
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Agent } from "../../../epoxy-client/src/http.ts";
 import type { Runtime } from "../../../epoxy-client/src/runtime.ts";
+import type { Link } from "../partial.ts";
 
 /** Consul gateways, by their index in `urls`. */
 export type Gateways = {
@@ -51,6 +52,10 @@ export type Stack = {
   pause(datacenter: number, ms: number): Promise<void>;
   /** Partitions the datacenter from its peers. Clients still reach it. */
   partition(datacenter: number, ms: number): Promise<void>;
+  /** Drops the messages on these directed links between datacenters. */
+  cutLinks(links: readonly Link[], ms: number): Promise<void>;
+  /** For this long, an operation of its store takes up to `operationMs`. With infinity, the store hangs. */
+  slowStore(datacenter: number, ms: number, operationMs: number): Promise<void>;
   /** Kills its servers, and restarts them after this time. */
   crash(datacenter: number, ms: number): Promise<void>;
   /** For this long, its client connections are closed when idle and take `connectMs` to open. */
@@ -65,5 +70,5 @@ export type Stack = {
   restore(backup: Uint8Array): Promise<void>;
 
   violation(what: string): void;
-  count(what: string): void;
+  count(what: string, times?: number): void;
 };

@@ -4,7 +4,7 @@ export type Tally = ReturnType<typeof createTally>;
 export function createTally() {
   const counts = new Map<string, number>();
   return {
-    count: (what: string): void => void counts.set(what, (counts.get(what) ?? 0) + 1),
+    count: (what: string, times = 1): void => void counts.set(what, (counts.get(what) ?? 0) + times),
     of: (what: string): number => counts.get(what) ?? 0,
     describe: (): string =>
       [...counts.keys()]

@@ -10,6 +10,7 @@ import { type Api, apiAt } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { eventually } from "../../support/wait.ts";
+import { mixWith } from "./baseline.ts";
 import { compileSynced } from "./disk/synced.ts";
 import { createLinks, type Links } from "./proxy.ts";
 import { type StoreKind, type Stores, startStores } from "./stores.ts";
@@ -77,7 +78,9 @@ export function serversOf(cluster: TortureCluster, which = cluster.datacenters):
 
 type Options = {
   readonly signed?: boolean;
-  readonly servers?: number;
+  readonly servers?: number | undefined;
+  /** The launcher of another build, from which some processes run (baseline.ts). */
+  readonly baseline?: string | undefined;
   /** The store of each datacenter. Default: Redis. */
   readonly stores?: readonly StoreKind[];
 };
@@ -112,7 +115,8 @@ export async function startTortureCluster(datacenters: number, options: Options 
   for (let number = 1; number <= datacenters; number++) await openRelay(links, size, number);
   let local: LocalCluster;
   try {
-    local = await startCluster({ ...size, data: folder, restart: false, relayed: true }, { onDied: (death) => void died.push(death) });
+    const build = options.baseline === undefined ? {} : { epoxy: mixWith(options.baseline, size) };
+    local = await startCluster({ ...size, ...build, data: folder, restart: false, relayed: true }, { onDied: (death) => void died.push(death) });
   } catch (error) {
     await links.close();
     await stores.stop();

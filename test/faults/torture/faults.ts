@@ -2,8 +2,9 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../support/wait.ts";
+import type { Link } from "../partial.ts";
 import type { Run } from "./case.ts";
-import type { Target } from "./cluster.ts";
+import type { Target, TortureCluster } from "./cluster.ts";
 import { truncateToSynced, undoUnsyncedWal } from "./disk/synced.ts";
 
 /** One fault after the other, each at the datacenter whose turn it is, with a pause that lets some of the load through. */
@@ -109,5 +110,24 @@ export function split(run: Run, side: readonly number[], how: "silent" | "refuse
       run.cluster.links.partition(a, b, how);
       run.cluster.links.partition(b, a, how);
     }
+  }
+}
+
+export async function cutLinks(cluster: TortureCluster, links: readonly Link[], ms: number): Promise<void> {
+  for (const [from, to] of links) cluster.links.partition(from, to);
+  await sleep(ms);
+  cluster.links.heal();
+}
+
+/** Stops the datacenter's store for `operationMs` at a time, with a moment in between to serve what has queued up. */
+export async function slowStore(cluster: TortureCluster, datacenter: number, ms: number, operationMs: number): Promise<void> {
+  const proxy = cluster.stores.databaseOf(datacenter)?.proxy;
+  for (let leftMs = ms; leftMs > 0; leftMs -= operationMs) {
+    if (proxy === undefined) cluster.pause(datacenter, "redis");
+    else proxy.silence();
+    await sleep(Math.min(operationMs, leftMs));
+    if (proxy === undefined) cluster.resume(datacenter, "redis");
+    else proxy.heal();
+    await sleep(5);
   }
 }

@@ -7,12 +7,15 @@
  *   --rest-ms N                 the longest rest of a client between two operations: more of it for several campaigns at once
  *   --edge-ms N                 of healthy load before the faults, and again after the healing; default 5000
  *   --sum FILE, --figures FILE  also appends the Markdown report to this file
+ *   --baseline COMMIT|DIR       runs a part of the cluster from that commit, or from the built checkout in that folder
  *   --list                      shows what there is
  * Exits with code 1 if a run failed.
  */
 import { execFileSync } from "node:child_process";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
+import { baselineLauncher } from "../../../bench/etcd/programs.ts";
+import { baselineProcesses } from "./baseline.ts";
 import { readOptions } from "../../../scripts/options.mjs";
 import { suites } from "./catalog.ts";
 import { startTortureCluster, type TortureCluster } from "./cluster.ts";
@@ -33,6 +36,7 @@ const values = readOptions(import.meta.url, {
   "edge-ms": { type: "string", default: "5000" },
   sum: { type: "string" },
   figures: { type: "string" },
+  baseline: { type: "string" },
   list: { type: "boolean", default: false },
 });
 const edgeMs = Number(values["edge-ms"]);
@@ -75,7 +79,8 @@ function refuse(message: string): never {
 }
 
 async function campaign(): Promise<number> {
-  const commit = commitOf();
+  const baseline = values.baseline === undefined ? undefined : await baselineLauncher(values.baseline, new AbortController().signal).catch((error: Error) => refuse(error.message));
+  const commit = baseline === undefined ? commitOf() : `${commitOf()}, mixed with ${values.baseline}`;
   const results: Result[] = [];
   let cluster: TortureCluster | null = null;
   let isSigned = false;
@@ -98,7 +103,8 @@ async function campaign(): Promise<number> {
         const datacenters = Number(values.datacenters ?? torture.datacenters ?? 3);
         const fits = cluster?.datacenters.length === datacenters && cluster.apis(1).length === servers && isSigned === signed;
         if (cluster !== null && !(fits && cluster.stores.kindOf(1) === store)) cluster = await end(cluster);
-        cluster ??= await startTortureCluster(datacenters, { signed, servers, stores: Array(datacenters).fill(store) });
+        cluster ??= await startTortureCluster(datacenters, { signed, servers, baseline, stores: Array(datacenters).fill(store) });
+        if (baseline !== undefined) console.log(`from ${values.baseline}: ${baselineProcesses(cluster.folder, baseline).join(", ")}`);
         isSigned = signed;
         const faultsMs = Number(values.seconds ?? torture.seconds) * 1000;
         const phases = { healthyMs: edgeMs, faultsMs, healedMs: edgeMs, healedWithinMs, respondsWithinMs };

@@ -6,7 +6,8 @@
 import { Agent, createServer, type IncomingMessage, request, type Server, type ServerResponse } from "node:http";
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
-import { decodeRequest } from "../../../protocol/wire/versioned.ts";
+import type { PeerRequest } from "../../../protocol/messages.ts";
+import { decodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
 import { createLimitedLink, type LimitedLink } from "../../../sim/bandwidth.ts";
 import type { Rng } from "../../../sim/random.ts";
 import { type Carry, isRefused, relayStream } from "./streams.ts";
@@ -39,6 +40,8 @@ export type Links = {
   heal(): void;
   /** Sends again what was kept, old as it is; resolves with how many. */
   replayAll(): Promise<number>;
+  /** Shows the listener each request that reaches a relay, whether or not it is delivered. null removes the listener. */
+  observe(listener: ((request: PeerRequest) => void) | null): void;
   readonly counts: Readonly<Record<"passed" | "lost" | "doubled" | "late" | "replayed" | "delayed", number>>;
   close(): Promise<void>;
 };
@@ -66,6 +69,11 @@ export function createLinks(): Links {
   const of = (from: number, to: number) => weathers.get(`${from}>${to}`) ?? { faultProfile: fair, rng: null };
   const set = (from: number, to: number, faultProfile: Partial<FaultProfile>, rng: Rng | null) =>
     void weathers.set(`${from}>${to}`, { faultProfile: { ...fair, ...faultProfile }, rng });
+
+  let listener: ((request: PeerRequest) => void) | null = null;
+  const onMessage = (body: Buffer) => {
+    if (listener !== null) for (const each of requestsIn(body)) listener(each);
+  };
 
   /** @returns false when it does not arrive */
   async function travel(from: number, to: number): Promise<boolean> {
@@ -108,6 +116,7 @@ export function createLinks(): Links {
   }
 
   async function relay(message: Message, response: ServerResponse): Promise<void> {
+    onMessage(message.body);
     const { to } = message;
     const from = senderOf(message);
     const { faultProfile, rng } = of(from, to);
@@ -154,6 +163,9 @@ export function createLinks(): Links {
   return {
     counts,
     set,
+    observe(next) {
+      listener = next;
+    },
     partition: (from, to, how = "silent") => set(from, to, { blocked: how }, null),
     heal: () => weathers.clear(),
     limitBandwidth(datacenter, bytesPerMs) {
@@ -173,7 +185,7 @@ export function createLinks(): Links {
       });
       server.on("upgrade", (incoming, near) => {
         if ([...weathers.values()].some(({ rng }) => rng !== null)) near.destroy();
-        else relayStream(incoming, near, { to: datacenter, ports: forStream(), deliver });
+        else relayStream(incoming, near, { to: datacenter, ports: forStream(), deliver, onMessage });
       });
       servers.push(server);
       await new Promise<void>((resolve, reject) => {
@@ -212,6 +224,15 @@ function senderOf({ path, body }: Message): number {
     return decodeRequest(Number(/^\/v(\d+)\//.exec(path)?.[1] ?? 0), body).header.from;
   } catch {
     return 0;
+  }
+}
+
+/** Empty for the other traffic of a peer port, such as the console's queries. */
+function requestsIn(body: Buffer): readonly PeerRequest[] {
+  try {
+    return decodeRequest(LATEST_VERSION, body).requests;
+  } catch {
+    return [];
   }
 }
 

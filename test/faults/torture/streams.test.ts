@@ -31,6 +31,10 @@ test("streams pass through, close on a partition, and fall back to single messag
   };
   const until = (what: string) => eventually(`a message is ${what}`, 10_000, async () => (await send()) === what);
   await until("streamed");
+  const observed: PeerRequest[] = [];
+  links.observe((request) => observed.push(request));
+  await until("streamed");
+  assert.deepEqual(observed[0], small);
   for (const how of ["silent", "refused"] as const) {
     links.partition(1, 2, how);
     for (let i = 0; i < 5; i++) assert.equal(await send(), "lost", how);

@@ -1,14 +1,16 @@
 /** The streams between datacenters through the relay of their links (proxy.ts). */
 import { type IncomingMessage, request } from "node:http";
 import type { Socket } from "node:net";
-import type { Duplex } from "node:stream";
+import { type Duplex, PassThrough } from "node:stream";
+import { fixedLimits } from "../../../protocol/limits.ts";
+import { openFrames, REQUEST } from "../../../server/peers/frames.ts";
 import { decodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
 
 /** What happens to bytes between two datacenters. pass: they are delivered, after any bandwidth limit. */
 export type Delivery = "pass" | "lost" | "cut";
 export type Carry = (from: number, to: number, bytes: number, sender: Duplex) => Promise<Delivery>;
 /** `ports`: of the servers of the datacenter, in the order in which they are tried. */
-type Target = { readonly to: number; readonly ports: readonly number[]; readonly deliver: Carry };
+type Target = { readonly to: number; readonly ports: readonly number[]; readonly deliver: Carry; readonly onMessage: (body: Buffer) => void };
 
 /** Nothing was sent in that case, so another server can be tried without duplicating the message. */
 export function isRefused(error: NodeJS.ErrnoException): boolean {
@@ -16,7 +18,7 @@ export function isRefused(error: NodeJS.ErrnoException): boolean {
 }
 
 /** TCP does not lose individual bytes, so after the first loss the connection stalls until the sender times out. */
-export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports: [port, ...others], deliver }: Target): void {
+export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports: [port, ...others], deliver, onMessage }: Target): void {
   const { method = "POST", url = "/", headers } = incoming;
   const outgoing = request({ host: "127.0.0.1", port, method, path: url, headers });
   let from = 0;
@@ -26,7 +28,7 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
   };
   for (const event of ["error", "close"]) near.on(event, end);
   outgoing.on("error", (error) => {
-    if (isRefused(error) && others.length > 0 && !near.destroyed) relayStream(incoming, near, { to, ports: others, deliver });
+    if (isRefused(error) && others.length > 0 && !near.destroyed) relayStream(incoming, near, { to, ports: others, deliver, onMessage });
     else end();
   });
   outgoing.once("response", end);
@@ -50,10 +52,24 @@ export function relayStream(incoming: IncomingMessage, near: Duplex, { to, ports
         });
       });
     };
+    copyMessages(near, onMessage);
     pass(near, far, () => [from, to]);
     pass(far, near, () => [to, from]);
   });
   outgoing.end();
+}
+
+/** Reads a copy of the stream. The relay lacks the key of a signed stream, so it finds no messages in one. */
+function copyMessages(near: Duplex, onMessage: Target["onMessage"]): void {
+  const copy = new PassThrough();
+  near.on("data", (chunk: Buffer) => void (copy.destroyed || copy.write(chunk)));
+  openFrames({
+    socket: copy,
+    key: null,
+    contentBytesMax: fixedLimits.peerMessageBytesMax,
+    onFrame: ({ kind, content }) => void (kind === REQUEST && onMessage(content.subarray(content.indexOf("\n") + 1))),
+    onProtocolError() {},
+  });
 }
 
 /** Returns 0 if no message begins here. The first chunk begins one, because the sender waits for the handshake's response. */

@@ -11,6 +11,8 @@ import { createAgent } from "../../../../epoxy-client/src/undici-agent.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import { eventually, scaled } from "../../../support/wait.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
+import { cutLinks, slowStore } from "../../torture/faults.ts";
+import { countRecoveries } from "../../torture/recovery-counts.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
@@ -71,6 +73,11 @@ export function createProcessStack(
       await sleep(ms);
       cluster.links.heal();
     },
+    cutLinks: (links, ms) => cutLinks(cluster, links, ms),
+    async slowStore(datacenter, ms, operationMs) {
+      await untilStarted(cluster, datacenter);
+      await slowStore(cluster, datacenter, ms, operationMs);
+    },
     async crash(datacenter, ms) {
       const part = rng.pick(["server", "server", "store", "both"] as const);
       const servers = someServers(datacenter);
@@ -100,6 +107,7 @@ export function createProcessStack(
       for (const url of serverUrls(datacenter)) connectsMs.delete(url);
     },
     startChanges() {
+      const stopCounting = countRecoveries(cluster, report.count);
       const admin = stack.connect(1);
       // Two voters would not survive a lost disk.
       const demoted = rng.chance(0.5) && !losesDisk ? rng.between(2, 3) : null;
@@ -110,6 +118,7 @@ export function createProcessStack(
           await insist(stack, () => setVoters(admin, null));
         }
         await untilSettled(cluster);
+        await stopCounting();
         await admin.close();
       };
     },

@@ -13,7 +13,9 @@ const SCALE = 256;
 /** No run takes this long unless something waits for ever. */
 const HANGS_MS = 900_000;
 
-export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false } = {}): Promise<World> {
+type Options = { readonly keepsLines?: boolean; /** Drawn from the seed unless given. */ readonly servers?: number | undefined };
+
+export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false, servers }: Options = {}): Promise<World> {
   const world = createWorld(`stack ${seed}`, { keepsLines });
   const rng = world.rng.fork("plan");
   const isLarge = rng.chance(0.1);
@@ -21,8 +23,9 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   const losses = changes > 0 && rng.chance(0.3) ? 1 : 0;
   // The limits of a run with large values are too small for the values that fill the log.
   const outage = world.rng.fork("outages").chance(0.15) && changes === 0 && !isLarge;
+  const drawnServers = rng.chance(0.25) ? 2 : 1;
   const shape: Shape = {
-    servers: rng.chance(0.25) ? 2 : 1,
+    servers: servers ?? drawnServers,
     encodes: isLarge,
     // Together the large values exceed what one record can hold, as 80 values of 1 MiB do in a server.
     bulk: isLarge ? { valueBytes: fixedLimits.valueBytesMax / SCALE, keys: 80 } : { valueBytes: 16, keys: 4 },

@@ -115,9 +115,10 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   };
 }
 
+type Faults = Pick<Stack, "pause" | "partition" | "cutLinks" | "slowStore" | "crash" | "slowConnects">;
 type Parts = { readonly servers: Servers; readonly datacenterAt: (datacenter: number) => SimDatacenter; readonly cluster: () => Cluster };
 
-function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Pick<Stack, "pause" | "partition" | "crash" | "slowConnects"> {
+function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Faults {
   const rng = world.rng.fork("stack faults");
   const partition = async (datacenter: number, ms: number) => {
     hold({ world, cluster: cluster() }, datacenterAt(datacenter), ms);
@@ -125,11 +126,21 @@ function faultsOf(world: World, { servers, datacenterAt, cluster }: Parts): Pick
   };
   return {
     partition,
+    async cutLinks(links, ms) {
+      for (const [from, to] of links) cluster().network.partition(datacenterAt(from), datacenterAt(to));
+      await pause(world, ms);
+      for (const [from, to] of links) cluster().network.heal(datacenterAt(from), datacenterAt(to));
+    },
+    async slowStore(datacenter, ms, operationMs) {
+      datacenterAt(datacenter).slowStore = { ms: operationMs, untilMs: world.schedule.nowMs() + ms };
+      await pause(world, ms);
+    },
     async pause(datacenter, ms) {
       const processes = running(datacenterAt(datacenter));
-      if (processes.length < 2 && rng.chance(0.3)) suspend(datacenterAt(datacenter), world.schedule.nowMs(), ms);
+      const isSuspended = processes.length < 2 && rng.chance(0.3);
+      if (isSuspended) suspend(datacenterAt(datacenter), world.schedule.nowMs(), ms);
       else if (processes.length > 0) rng.pick(processes).pausedUntilMs = world.schedule.nowMs() + ms;
-      await (processes.length < 2 ? partition(datacenter, ms) : pause(world, ms));
+      await (isSuspended ? partition(datacenter, ms) : pause(world, ms));
     },
     async crash(datacenter, ms) {
       for (const process of running(datacenterAt(datacenter))) process.kill("fault");
