@@ -40,7 +40,7 @@ const GROUPS = {
   commit: ["fast", "slow", "nop"],
   "short commit": ["acknowledged", "payload missing"],
   rule: ["a", "b", "c or e", "d", "f", "g or h", "i", "j Nop", "j command", "k", "l", "24a"],
-  /** With three voters, rule k takes the place of nearly every Validate. */
+  /** Rounds of Validate. With three voters, rule k takes the place of most of them. */
   validate: ["4 voters", "5 voters"],
   hedge: ["recovery", "fetch"],
   build: ["without 24a"],
@@ -117,7 +117,7 @@ export function createCoverage(): Coverage {
     count,
     counts: () => counts,
     request(request, votersIn) {
-      if (request.kind === "preAccept") {
+      if (request.kind === "preAccept" && !initialDeps.has(request.id)) {
         initialDeps.set(request.id, request.deps);
         const { entries } = request.payload;
         const requests = entries.filter(({ commands }) => commands[0]?.kind !== "above");

@@ -47,7 +47,8 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault)) check("median write", medianR, MEDIAN_WRITE_R, " R");
   }
   for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
-  if (fault === "none") check("recovered", counted("recovered"), 0);
+  // These are the only messages that hedging adds.
+  if (fault === "none") for (const what of ["recovered", "fetches"]) check(what, counted(what), 0);
   if (ALL_SLOW.includes(fault)) check("recovered", counted("recovered"), ALL_SLOW_RECOVERED_SHARE * counted("instances"));
   return exceeded;
 }

@@ -62,7 +62,7 @@ function slowStores(regions: readonly SimDatacenter[], ms: number): void {
   for (const region of regions) region.slowStore = { ms, untilMs: FOR_EVER_MS };
 }
 
-/** At a factor of about 1.6, the peer requests of the load saturate a region's CPU. Their number grows with the peers. */
+/** Messages queue at a factor of 1.3, and the CPU is overloaded at 2.5. With more peers there are more requests, so each costs less. */
 function loadCpus({ links, healthy }: Scene, regions: readonly SimDatacenter[], factor: number): void {
   for (const region of regions) links.cpuMs.set(region, (factor * 13) / healthy.length);
 }

@@ -182,7 +182,7 @@ export async function runCase(cluster: TortureCluster, { suite, torture, seed, p
   };
 }
 
-/** A server's commits by path, and the recoveries that it began. Empty if it does not respond. */
+/** A server's commits by path, and the recoveries and hedges that it began. Empty if it does not respond. */
 function commitsAt(api: Api): Promise<Map<string, number>> {
-  return countersAt(api, "epoxy_(?:commits|recoveries)_total").catch(() => new Map());
+  return countersAt(api, "epoxy_(?:commits|recoveries|hedges)_total").catch(() => new Map());
 }

@@ -1,0 +1,34 @@
+/** A sample of the matrix, with each of three regions as the bad one. `npm run faults -- slowdown` runs all of it. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { exceededBounds } from "./bounds.ts";
+import { runCell } from "./run.ts";
+import type { Cell } from "./scene.ts";
+
+const USUAL = { regions: ["CA", "VA", "EU"], bad: "EU", servers: 1, seed: 1, seconds: 3 };
+const SAMPLE: readonly Cell[] = [
+  { ...USUAL, fault: "none" },
+  { ...USUAL, fault: "crash", bad: "CA" },
+  { ...USUAL, fault: "cut-link" },
+  { ...USUAL, fault: "store-500" },
+  { ...USUAL, fault: "store-hangs", bad: "VA" },
+  { ...USUAL, fault: "no-outbound" },
+  { ...USUAL, fault: "partition", servers: 2 },
+  { ...USUAL, fault: "crash", bad: "VA", regions: [...USUAL.regions, "OR", "JP"], seconds: 2 },
+  { ...USUAL, fault: "freeze", throughClient: true },
+];
+
+for (const cell of SAMPLE) {
+  const { fault, bad, regions, servers, throughClient } = cell;
+  const cluster = `${regions.length} regions with ${servers * regions.length} servers`;
+  test(`${throughClient ? "the client's calls" : "requests"} stay within their bounds: ${fault} at ${bad}, ${cluster}`, async () => {
+    const result = await runCell(cell);
+    assert.deepEqual(exceededBounds(result), []);
+    assert.ok((result.columns.get("write")?.medianR ?? 0) >= 1, "writes were measured");
+  });
+}
+
+test("a crash exceeds the bounds if recovery waits for the failure detector", async () => {
+  const result = await runCell({ ...USUAL, fault: "crash", seconds: 1, limits: { hedgeAfterMs: 60_000 } });
+  assert.match(exceededBounds(result).join("\n"), /^worst write: [\d.]+ R, bound 8 R$/m);
+});
