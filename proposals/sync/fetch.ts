@@ -13,6 +13,7 @@ import { earlierFirst } from "../../protocol/value.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
 import { applyWrites, type Context, respondedSince, suspected } from "../core/context.ts";
 import { undecided } from "../core/read-instances.ts";
+import { roundTripMs } from "../core/round-trips.ts";
 import { afterCommit, execute, executeBlockedOn, floorTops, tryMany } from "../execution/execute.ts";
 import { shareOf, touchedBy } from "../execution/touched.ts";
 import type { RecordRef } from "../ports.ts";
@@ -151,8 +152,9 @@ async function fetchCommitted(ctx: Context, fetching: Fetching, peer: ReplicaId,
     const requested = await undecided(ctx, wanted);
     if (requested.length === 0) return;
     ctx.meter.count("epoxy_hedges_total", { kind: "fetch" });
-    // A mostly empty page says nothing about the right size for a catch-up.
-    const page = await requestPage(ctx, { ...fetching, counts: new Map() }, peer, requested);
+    // The idle timeout is short, since a lost page keeps the catch-up from this peer. A mostly empty page must not change its estimates.
+    const pageMs = new Map([[peer, ctx.limits.pageHedgeMs + roundTripMs(ctx, peer)]]);
+    const page = await requestPage(ctx, { ...fetching, pageMs, tookMs: new Map(), counts: new Map() }, peer, requested);
     newlyCommitted = await commitPage(ctx, page ?? []);
   });
   return newlyCommitted;

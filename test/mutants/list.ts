@@ -1,6 +1,7 @@
 import { boundedReads } from "./bounded-reads.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
+import { hedging } from "./hedging.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
 import { leases } from "./leases.ts";
@@ -19,6 +20,7 @@ export const mutants: readonly Mutant[] = [
   ...finishedWrites,
   ...voterCommits,
   ...progress,
+  ...hedging,
   ...knownPitfalls,
   ...lists,
   ...truncation,

@@ -1,0 +1,23 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+const HEDGE = "proposals/recovery/hedge.ts";
+const GUARD = "proposals/recovery/hedge-guard.ts";
+const RECOVER = "proposals/recovery/recover.ts";
+
+/** spec/PROPOSAL.md steps 72 to 76: each mutant removes one guard of hedging. */
+export const hedging: readonly Mutant[] = [
+  mutant("72: the delay ignores a distant owner", HEDGE, "Math.max(ownerMs, 2 * quorumMs)", "2 * quorumMs", "proposals/hedge: contended writes without a fault"),
+  mutant("72a: a server without the owner's requests takes it for silent", HEDGE, " && sinceMs < 2 * ctx.limits.quorumLostMs", "", "proposals/hedge: an unknown payload is left"),
+  mutant("74: a hedge preempts another recovery", RECOVER, "isTaken ? null", "false ? null", "proposals/hedge: two servers of a datacenter"),
+  mutant("74: a hedge counts as a recovery", RECOVER, "else ctx.meter.count(\"epoxy_recoveries_total\")", "ctx.meter.count(\"epoxy_recoveries_total\")", "proposals/hedge: a hedge finishes a stalled write"),
+  mutant("74a: a payload in transit is hedged", HEDGE, "? Infinity : beyondMs", "? 0 : beyondMs", "proposals/hedge: the writes of a region that is near"),
+  mutant("74b: instances that block nothing are hedged", HEDGE, "if (isSilent(ctx, owner)) for", "for", "proposals/hedge: all blocking instances"),
+  mutant("75: a process hedges after its pause", GUARD, "nowMs < suspendedUntilMs || ", "", "proposals/hedge: right after a pause"),
+  mutant("75: a process hedges with a slow store", "proposals/loops.ts", "hedger.timed(parts.advanceProgress, limits.mayWaitMs)", "parts.advanceProgress()", "proposals/hedge: the writes of its store are slow"),
+  mutant("75: a process hedges without a quorum", HEDGE, " || !hasRecentQuorum(ctx)", "", "proposals/hedge: without recent replies"),
+  mutant("75: a process hedges while it catches up", HEDGE, "ctx.readiness.backlog() === 0 && ", "", "proposals/hedge: catches up after a restart"),
+  mutant("75: a process hedges while it lags", HEDGE, " && lagBehind(ctx) <= ctx.limits.pageEntriesMax", "", "proposals/hedge: more than a page behind"),
+  mutant("75: a process hedges during a drain", HEDGE, "ctx.identity.chain.at(-1) !== currentLink(ctx) || ", "", "proposals/hedge: while it drains an epoch"),
+  mutant("76: a hedge adds to the owner's load", RECOVER, "sparesOwner ? spared : voters", "voters", "proposals/hedge: a hedge finishes a stalled write"),
+  mutant("76: an overloaded process hedges", HEDGE, "ctx.clock.busyShare() >= ctx.limits.overloadFromShare", "false", "proposals/hedge: an overloaded process"),
+];
