@@ -35,8 +35,6 @@ type State = Dependencies & {
   readonly fetching: Set<ReplicaId>;
   /** Until when each owner's blockers are fetched without a delay, because its Commits did not arrive. */
   readonly bypassedUntilMs: Map<ReplicaId, number>;
-  /** Until when each owner gets a shorter delay, because one of its instances was late. */
-  readonly slowUntilMs: Map<ReplicaId, number>;
 };
 
 /** The instances of one owner that block something here, the oldest first. */
@@ -44,7 +42,7 @@ type Blockers = Map<ReplicaId, [InstanceId, ...InstanceId[]]>;
 
 export function createHedger(ctx: Context, parts: Dependencies): Hedger {
   const { clock, limits, stop } = ctx;
-  const state: State = { ...parts, guard: createHedgeGuard(ctx), fetching: new Set(), bypassedUntilMs: new Map(), slowUntilMs: new Map() };
+  const state: State = { ...parts, guard: createHedgeGuard(ctx), fetching: new Set(), bypassedUntilMs: new Map() };
   let wake = (): void => {};
   stop.signal.addEventListener("abort", () => wake());
   return {
@@ -58,9 +56,9 @@ export function createHedger(ctx: Context, parts: Dependencies): Hedger {
           wake = resolve;
           ctx.blocked.onUrgent(resolve);
         });
-      const leftMs = [...blockers(ctx)].map(([owner, [oldest]]) => lateAfterMs(ctx, state, owner) - waitedMs(ctx, oldest));
+      const leftMs = [...blockers(ctx)].map(([owner, [oldest]]) => delayMs(ctx, owner) - waitedMs(ctx, oldest));
       // An instance that begins to block during the sleep must not be overslept.
-      const isDegraded = otherVoters(ctx).some((id) => isBypassed(ctx, state, id) || isSlow(ctx, state, id));
+      const isDegraded = otherVoters(ctx).some((id) => isBypassed(ctx, state, id));
       const longestMs = isDegraded ? limits.hedgeEveryMs : limits.hedgeAfterMs;
       const ms = Math.ceil(Math.min(longestMs, ...leftMs.map((left) => (left > 0 ? left : limits.hedgeEveryMs))));
       await state.guard.timed(() => clock.sleep(ms, stop.signal), ms);
@@ -95,17 +93,8 @@ function delayMs(ctx: Context, owner: ReplicaId): number {
   const others = otherVoters(ctx);
   const quorumMs = slowQuorumMs(ctx);
   const ownerMs = others.includes(owner) ? roundTripMs(ctx, owner) : 2 * quorumMs;
-  const decisionMs = ownerMs + (others.length <= 2 ? quorumMs : Math.max(ownerMs, 2 * quorumMs));
+  const decisionMs = ownerMs + (others.length <= 2 ? Math.max(ownerMs / 2, quorumMs) : Math.max(ownerMs, 2 * quorumMs));
   return Math.max(limits.hedgeAfterMs, decisionMs) + busyMs(clock, limits.hedgeBusyMs, limits);
-}
-
-/** Step 72b: a slow owner loses the margin. A request has already taken one round trip when it begins to wait. */
-function lateAfterMs(ctx: Context, state: State, owner: ReplicaId): number {
-  return delayMs(ctx, owner) - (isSlow(ctx, state, owner) ? slowQuorumMs(ctx) : 0);
-}
-
-function isSlow(ctx: Context, state: State, owner: ReplicaId): boolean {
-  return ctx.clock.monotonicMs() < (state.slowUntilMs.get(owner) ?? -Infinity);
 }
 
 function sinceRequestMs({ clock, health }: Context, owner: ReplicaId): number {
@@ -137,7 +126,7 @@ function isUpToDate(ctx: Context): boolean {
 }
 
 async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<void> {
-  const afterMs = lateAfterMs(ctx, state, owner);
+  const afterMs = delayMs(ctx, owner);
   const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs);
   const bypassed = isBypassed(ctx, state, owner);
   if ((late.length === 0 && !bypassed) || state.guard.isStalled() || !isUpToDate(ctx)) return;
@@ -154,7 +143,6 @@ async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: rea
     });
 
   if (!recoverAll(ctx, state, hedged)) return;
-  state.slowUntilMs.set(owner, ctx.clock.monotonicMs() + ctx.limits.suspectMs);
   const others = await readUndecided(ctx, await furtherBlockers(ctx, state, owner, ids));
   recoverAll(
     ctx,

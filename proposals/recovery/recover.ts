@@ -11,7 +11,8 @@ import type { Ballot, Deps, Epoch, InstanceId, InstanceRecord, ReplicaId, Value 
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
-import { quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
+import { beyondMs, quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
+import { quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
@@ -105,32 +106,41 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: 
   else ctx.meter.count("epoxy_recoveries_total");
   ctx.failpoint?.("recovery begun");
   const { voters, need } = votersOf(ctx, started.epoch);
-  // Step 76: the owner may be overloaded. If that leaves too few voters, the short timeout lets the next ballot include it.
-  const spared = voters.filter((voter) => voter === self || voter !== ownerOf(id));
-  const sparesOwner = isHedge && spared.filter((voter) => !suspected(ctx, voter)).length >= need.slow;
   const round: Round = {
     isHedge,
     timeoutMs: isHedge ? timeFor(record?.value ?? "nop", ctx.limits) : fixedLimits.timeoutMaxMs,
     id,
     epoch: started.epoch,
     ballot: started.ballot,
-    voters: sparesOwner ? spared : voters,
+    voters,
     need,
     value: record?.value ?? record?.initPayload ?? null,
   };
   if (record !== null) state.relay.send(record, voters);
-  const ended = await runRound(ctx, state, round);
+  const ended = (isHedge ? await runWithoutOwner(ctx, state, round) : null) ?? (await runRound(ctx, state, round));
+  if (ended === null) return;
   if (ended.kind === "committed") await commitValue(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.kind === "known") await commitReported(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.above !== null) state.ballotsSeen.set(id, ended.above);
 }
 
-async function runRound(ctx: Context, state: State, round: Round): Promise<Ended> {
+/** Step 76: spares an owner that may be overloaded. Null if the others are too few or too slow, so the fault may be theirs. */
+async function runWithoutOwner(ctx: Context, state: State, round: Round): Promise<Ended | null> {
+  const self = ctx.identity.replica?.self as ReplicaId;
+  const others = round.voters.filter((id) => id !== self && id !== ownerOf(round.id) && !suspected(ctx, id));
+  if (ownerOf(round.id) === self || others.length + 1 < round.need.slow) return null;
+  const transferMs = beyondMs(valueWeight(round.value ?? "nop"), ctx.limits);
+  const timeoutMs = 2 * quorumRoundTripMs(ctx, others, round.need.slow) + ctx.limits.hedgeAfterMs + transferMs;
+  return runRound(ctx, state, { ...round, voters: [self, ...others] }, timeoutMs);
+}
+
+/** @returns null if no quorum replied to Recover in time. Nothing was concluded then, so the ballot may be used again (step 30) */
+async function runRound(ctx: Context, state: State, round: Round, timeoutMs = round.timeoutMs): Promise<Ended | null> {
   type First = Exclude<ReturnType<typeof concludeRecover>, { readonly kind: "wait" }> | Ended;
   const call = startQuorumCall<First>(ctx, {
     to: round.voters,
     request: { kind: "recover", epoch: round.epoch, id: round.id, ballot: round.ballot },
-    timeoutMs: round.timeoutMs,
+    timeoutMs,
     awaits: round.value,
     conclude: (replies) => {
       const known = decidedOrLost(replies);
@@ -142,7 +152,7 @@ async function runRound(ctx: Context, state: State, round: Round): Promise<Ended
   });
   try {
     const first = await call.result;
-    if (first === null) return { kind: "aborted", above: null };
+    if (first === null) return null;
     if (first.kind === "accept") return await accept(ctx, round, first);
     if (first.kind === "validate") return await validate(ctx, state, round, first, call.replies);
     return first;

@@ -18,6 +18,6 @@ export const hedging: readonly Mutant[] = [
   mutant("75: a process hedges while it catches up", HEDGE, "ctx.readiness.backlog() === 0 && ", "", "proposals/hedge: catches up after a restart"),
   mutant("75: a process hedges while it lags", HEDGE, " && lagBehind(ctx) <= ctx.limits.pageEntriesMax", "", "proposals/hedge: more than a page behind"),
   mutant("75: a process hedges during a drain", HEDGE, "ctx.identity.chain.at(-1) !== currentLink(ctx) || ", "", "proposals/hedge: while it drains an epoch"),
-  mutant("76: a hedge adds to the owner's load", RECOVER, "sparesOwner ? spared : voters", "voters", "proposals/hedge: a hedge finishes a stalled write"),
+  mutant("76: a hedge adds to the owner's load", RECOVER, "await runWithoutOwner(ctx, state, round)", "null", "proposals/hedge: a hedge finishes a stalled write"),
   mutant("76: an overloaded process hedges", HEDGE, "ctx.clock.busyShare() >= ctx.limits.overloadFromShare", "false", "proposals/hedge: an overloaded process"),
 ];

@@ -269,10 +269,9 @@ test("76: an overloaded process hedges only a silent owner", async (t) => {
   assert.equal(await hedgesAfterRead(950), 1);
 });
 
-test("76: if a voter fails during a hedge, a later ballot finishes the instance with its owner", async (t) => {
-  const { cluster, faults, stall } = await observed(t);
+test("76: if the third voter has just failed, a hedge includes the owner", async (t) => {
+  const { cluster, stall } = await observed(t);
   await stall();
-  faults.push(({ from, kind }) => from === 1 && kind === "recover" && "lost");
   await cluster.process(3).kill();
-  assert.equal(await takesAtMost(4_000, cluster.read(2, "k")), "stalled");
+  assert.equal(await takesAtMost(2 * HEDGED_MS, cluster.read(2, "k")), "stalled");
 });
