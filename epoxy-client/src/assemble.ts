@@ -6,6 +6,7 @@ import { createOwnCluster } from "./cluster-id.ts";
 import { createCommands, type Invoke } from "./commands.ts";
 import { createElections } from "./elections.ts";
 import { createEndpoints } from "./endpoints.ts";
+import { createHedging, type HedgeMode, hedgeModeOf } from "./hedging.ts";
 import { closeGraceMs, createHoldings } from "./holdings.ts";
 import type { Ports } from "./http.ts";
 import { createKeys } from "./keys.ts";
@@ -40,7 +41,12 @@ export type ClientOptions<Given extends Credential = string> = {
   readonly passphrase?: string | undefined;
   /** The timeout of a call, including all its retries. Default: 10,000. */
   readonly timeoutMs?: number | undefined;
-  /** Ends a call after this many attempts, even if there is time left. */
+  /**
+   * Which late requests are also sent to a second endpoint. `reads`, the default: linearizable reads and lease renewals. `all`: also writes
+   * and reads with `maxAgeMs`.
+   */
+  readonly hedge?: HedgeMode | undefined;
+  /** Ends a call after this many attempts, even if there is time left. A client with this limit does not hedge. */
   readonly maxAttempts?: number | undefined;
   /** @deprecated Use `maxAttempts`. */
   readonly triesMax?: number | undefined;
@@ -55,6 +61,7 @@ const clientNames: Names<ClientOptions> = {
   timeoutMs: true,
   maxAttempts: true,
   triesMax: true,
+  hedge: true,
 };
 const createExample = 'createClient({ endpoints: ["http://127.0.0.1:7110"] })';
 
@@ -76,13 +83,17 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const endpoints = options.endpoints.map((url) => withoutUser(String(url)));
   const cluster = createOwnCluster();
   const closing = new AbortController();
+  const maxAttempts = maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY;
+  const hedge = hedgeModeOf(options.hedge);
+  const canHedge = endpoints.length > 1 && maxAttempts === Number.POSITIVE_INFINITY;
   const transport: Transport = {
     endpoints: createEndpoints(endpoints, ports, cluster),
     throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
     token: createToken(options.token),
     sentTokens: new Map(),
     timeoutMs: options.timeoutMs ?? 10_000,
-    maxAttempts: maxAttemptsOf("createClient", options) ?? Number.POSITIVE_INFINITY,
+    maxAttempts,
+    hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
     ...ports,
     multiplexers: new Map(endpoints.map((url) => [url, createMultiplexer(ports, url)])),
     cluster,

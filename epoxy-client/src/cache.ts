@@ -4,6 +4,7 @@
  */
 import { areSame, type Bytes, toBytes, toWire, type WireBytes } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
+import { pinnedTo } from "./endpoints.ts";
 import { NothingHappened } from "./errors.ts";
 import { createLists } from "./lists.ts";
 import { checkOptions, type Names } from "./options.ts";
@@ -189,7 +190,7 @@ type Visit = Keeping & {
 /** Follows one datacenter until it stops confirming progress. */
 async function followEndpoint(transport: Transport, { prefix, contents, finish, url, place, moved, visit }: Visit): Promise<void> {
   const { runtime } = transport;
-  const there = { ...transport, endpoints: { ...transport.endpoints, order: () => [url] } };
+  const there = { ...transport, endpoints: pinnedTo(transport.endpoints, url) };
   const { list } = createLists((what) => call(there, what));
   const hasOthers = transport.throttles.size > 1;
   let cancel = () => {};

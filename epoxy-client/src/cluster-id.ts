@@ -8,6 +8,7 @@ import type { Call, EndpointResponse } from "./outcome.ts";
 export type OwnCluster = {
   /** The header that makes a server of another cluster refuse the request. Empty before the first response. */
   headers(): Readonly<Record<string, string>>;
+  isKnown(): boolean;
   /** Records the response to a call. The first one that was served pins the cluster. */
   served(response: Pick<EndpointResponse, "status" | "headers">): void;
   /** Whether these response headers name another cluster. Servers of older builds name none. */
@@ -26,6 +27,7 @@ export function createOwnCluster(): OwnCluster {
   let own: string | undefined;
   return {
     headers: () => (own === undefined ? {} : { [name]: own }),
+    isKnown: () => own !== undefined,
     served({ status, headers }) {
       if (status < 500 && status !== 421) own ??= headers[name];
     },

@@ -105,7 +105,7 @@ function proposal(commands: readonly CommandJson[], options: WriteOptions): Call
   const { headers, body } = jsonBody({ commands });
   const request = { method: "POST", path: "/v1/proposals", headers, body, take: proposalOf, newer } as const;
   if (needsKey) return keyedCall(request, options);
-  return { effect: "read", needs: "shared", canMultiplex: true, ...request, ...callOptionsOf(options) };
+  return { effect: "read", needs: "shared", hedge: "read", canMultiplex: true, ...request, ...callOptionsOf(options) };
 }
 
 export const proposalOf = jsonWith<ProposalResponse>("instance", "results");
@@ -133,7 +133,7 @@ type Write<T> = Pick<Call<T>, "method" | "path" | "headers" | "body" | "take" | 
 export function keyedCall<T>({ method, path, headers, body, take, newer, older }: Write<T>, options: WriteOptions): Call<T> {
   const { timeoutMs, signal } = callOptionsOf(options);
   const key = options.idempotencyKey == null ? undefined : checkText(String(options.idempotencyKey), "idempotencyKey");
-  return { method, path, headers, body, take, newer, older, effect: "keyed", canMultiplex: true, key, timeoutMs, signal };
+  return { method, path, headers, body, take, newer, older, effect: "keyed", hedge: "write", canMultiplex: true, key, timeoutMs, signal };
 }
 
 /** Treats null like undefined, because callers in plain JavaScript may use either. */

@@ -3,6 +3,8 @@
  *
  * All endpoints start as healthy. A reported failure demotes one, and it is then probed with backoff until it is ready or the client
  * closes. Health only changes the order: no endpoint is ever left out, so a call can succeed even if all are thought to be down.
+ *
+ * A client can also move away from an endpoint that is slow but passes its probes (spec/CLIENT.md steps 7 and 8).
  */
 import type { OwnCluster } from "./cluster-id.ts";
 import { exchange, type Ports } from "./http.ts";
@@ -19,12 +21,30 @@ export type Endpoints = {
   probe(url: string): Promise<Health>;
   /** Probes a demoted endpoint without waiting for its backoff, and promotes it if it is ready. */
   recheck(url: string): Promise<void>;
+  /** Probes the endpoint in the background, and demotes it if that fails. */
+  check(url: string): void;
+  isReady(url: string): boolean;
+  /** Puts this endpoint first for all requests, including local reads. */
+  moveTo(url: string): void;
+  /** How often the client has moved, or returned from a move. */
+  moves(): number;
+  /** Call it before each write. @returns the endpoint that this write should try first, to find out whether the client can return */
+  beginWrite(): string | null;
   close(): void;
 };
 
 const probeMs = { timeout: 3_000, first: 500, cap: 10_000 };
 /** How often the round-trip times are measured. */
 const measuredMs = 60_000;
+
+/** `trial`: the time between two attempts to return from a move. `idle`: a client returns after this long without a write. */
+const moveMs = { trial: 5_000, idle: 30_000 };
+const checkApartMs = 1_000;
+
+/** For reads and watches that must all reach one datacenter. */
+export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
+  return { ...endpoints, order: () => [url], moves: () => 0 };
+}
 
 /** @param urls the preferred one first */
 export function createEndpoints(urls: readonly string[], ports: Ports, cluster: OwnCluster): Endpoints {
@@ -40,6 +60,9 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   const orders = new Map<Health, readonly string[]>();
   const closing = new AbortController();
   let measuredAtMs = Number.NEGATIVE_INFINITY;
+  const checkedAtMs = new Map<string, number>();
+  let moved: { readonly url: string; triedAtMs: number; wroteAtMs: number } | null = null;
+  let moves = 0;
 
   /** Also remembers the round trip time. */
   async function probe(url: string): Promise<Health> {
@@ -73,20 +96,44 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
       orders.clear();
     }
   }
+  function report(url: string, health: Health): void {
+    if (health === "ready") waitsMs.delete(url);
+    if (health === "ready" || urls.length === 1) return;
+    if (moved?.url === url) moveTo(null);
+    const wasReady = healths.get(url) === "ready";
+    healths.set(url, health);
+    orders.clear();
+    if (wasReady) void waitUntilReady(url);
+  }
+  function moveTo(url: string | null): void {
+    const next = url === null || url === urls[0] ? null : { url, triedAtMs: runtime.nowMs(), wroteAtMs: runtime.nowMs() };
+    if (next?.url !== moved?.url) moves++;
+    moved = next;
+    orders.clear();
+  }
   return {
     order(enough = "ready") {
       measure();
-      if (!orders.has(enough)) orders.set(enough, rank(enough));
+      if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
+      if (!orders.has(enough)) orders.set(enough, moved === null ? rank(enough) : rankFrom(moved.url, enough));
       return orders.get(enough) as readonly string[];
     },
-    report(url, health) {
-      if (health === "ready") waitsMs.delete(url);
-      if (health === "ready" || urls.length === 1) return;
-      const wasReady = healths.get(url) === "ready";
-      healths.set(url, health);
-      orders.clear();
-      if (wasReady) void waitUntilReady(url);
+    beginWrite() {
+      if (moved === null) return null;
+      moved.wroteAtMs = runtime.nowMs();
+      if (moved.wroteAtMs - moved.triedAtMs < moveMs.trial) return null;
+      moved.triedAtMs = moved.wroteAtMs;
+      return rank("ready")[0] ?? null;
     },
+    check(url) {
+      if (healths.get(url) !== "ready" || runtime.nowMs() - (checkedAtMs.get(url) ?? Number.NEGATIVE_INFINITY) < checkApartMs) return;
+      checkedAtMs.set(url, runtime.nowMs());
+      void probe(url).then((health) => health === "ready" || report(url, health));
+    },
+    isReady: (url) => healths.get(url) === "ready",
+    moves: () => moves,
+    moveTo,
+    report,
     probe,
     async recheck(url) {
       if (healths.get(url) === "ready" || (await probe(url)) !== "ready") return;
@@ -100,6 +147,12 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
     const isUp = (url: string) => healths.get(url) === "ready" || healths.get(url) === enough;
     const others = urls.slice(1).filter(isUp);
     return [...urls.slice(0, 1).filter(isUp), ...others.sort((a, b) => distance(a) - distance(b)), ...urls.filter((url) => !isUp(url))];
+  }
+
+  /** The first endpoint of the list has been slow, so the other ready ones precede it. */
+  function rankFrom(first: string, enough: Health): readonly string[] {
+    const ranked = rank(enough);
+    return [...new Set([first, ...ranked.filter((url) => url !== urls[0] && healths.get(url) === "ready"), ...ranked])];
   }
 
   /** Endpoints that were never measured come last, in the order of the list. */

@@ -1,8 +1,10 @@
 /** Follows the state of one key across outages and partitions, for `leader` and for clients that wait for a lock. */
 import { areSame, type WireBytes } from "./bytes.ts";
+import { pinnedTo } from "./endpoints.ts";
 import { NothingHappened } from "./errors.ts";
 import type { Found, ReadKeyOptions } from "./keys.ts";
 import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+import { startStandby } from "./standby-watch.ts";
 import type { Transport } from "./transport.ts";
 import type { ProgressEvent, WatchEvent } from "./types.ts";
 import { onAbort } from "./waiting.ts";
@@ -35,7 +37,7 @@ export async function* followKey(transport: Transport, readKey: Reader, key: Wir
   for (let failures = 0; !isOver(); failures++) {
     const [url = ""] = endpoints.order();
     // Every other attempt after a failure is a plain read, so that a client that cannot watch (the server's limit) still polls.
-    const events: AsyncIterable<Seen> | Seen[] = mustRead ? ["gap"] : eventsAt(transport, url, { key, signal, isLegacy });
+    const events: AsyncIterable<Seen> | Seen[] = mustRead ? ["gap"] : eventsAt(transport, readKey, url, { key, signal, isLegacy });
     try {
       for await (const seen of events) {
         if (seen === "progress") {
@@ -79,13 +81,15 @@ type Watched = {
 };
 
 /**
- * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter, starting with a gap.
+ * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter, starting with a gap. They end
+ * without an error if another datacenter responds while this one is silent.
  *
  * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other endpoints
  */
-export async function* eventsAt(transport: Transport, url: string, { key, signal, isLegacy, isPrefix }: Watched): AsyncGenerator<Seen> {
+export async function* eventsAt(transport: Transport, readKey: Reader, url: string, watched: Watched): AsyncGenerator<Seen> {
+  const { key, signal, isLegacy, isPrefix = false } = watched;
   const { runtime, endpoints } = transport;
-  const pinned = { ...transport, maxAttempts: 1, endpoints: { ...endpoints, order: () => [url] } };
+  const pinned = { ...transport, maxAttempts: 1, endpoints: pinnedTo(endpoints, url) };
   const leaving = new AbortController();
   const leave = () => leaving.abort();
   const unsubscribe = signal === undefined ? undefined : onAbort(signal, leave);
@@ -93,6 +97,14 @@ export async function* eventsAt(transport: Transport, url: string, { key, signal
   const events: AsyncGenerator<WatchEvent | ProgressEvent> = isLegacy
     ? watch(pinned, { ...common, prefix: key })
     : watch(pinned, { ...common, ...(isPrefix ? { prefix: key } : { key }), progress: true });
+  let foundElsewhere = null as Found | null;
+  const leaveWith = (found: Found): void => {
+    foundElsewhere = found;
+    leave();
+  };
+  const standby = isLegacy ? null : startStandby(transport, { url, key, isPrefix, readKey, leave: leaveWith });
+  // The consumer may never ask for another event.
+  onAbort(leaving.signal, () => standby?.stop());
   try {
     for (;;) {
       // The timeout runs only while we wait for the stream, so that a slow consumer is not taken for a partition.
@@ -100,13 +112,21 @@ export async function* eventsAt(transport: Transport, url: string, { key, signal
       const { done, value } = await events.next().finally(cancel);
       if (done === true) break;
       if (value.event === "gap" || value.event === "progress") yield value.event;
-      else if (isPrefix || areSame(value.data.key, key)) yield value.data;
+      else if (isPrefix || areSame(value.data.key, key)) {
+        standby?.onDelivered(value.data);
+        yield value.data;
+      }
     }
   } finally {
+    standby?.stop();
     unsubscribe?.();
     await events.return(undefined);
   }
   if (signal?.aborted === true || transport.closed.aborted) return;
+  if (foundElsewhere !== null) {
+    if (!isPrefix) yield foundElsewhere;
+    return;
+  }
   endpoints.report(url, "localOnly");
   const message = `${url} has not confirmed for ${progressTimeoutMs} ms that it is up to date: it is down, or has no quorum`;
   throw new NothingHappened({ code: "timeout", message, status: null, endpoint: url, details: {} });

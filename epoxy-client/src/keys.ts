@@ -140,6 +140,7 @@ function readCall(key: Bytes | WireBytes, options: ReadKeyOptions, read: ReadMod
       mayBeAbsent,
       effect: "read",
       needs,
+      hedge: read === "local" || read === "optimistic" ? undefined : "read",
       canMultiplex: true,
       maxAttempts,
       timeoutMs,

@@ -106,6 +106,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
         path: `${pathOf(id)}/renew`,
         effect: "idempotent",
         needs: "shared",
+        hedge: "renewal",
         isUrgent: true,
         take,
       });
@@ -119,7 +120,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
   const end = async (send: Invoke, id: string, options: RevokeOptions): Promise<boolean> => {
     // A path of its own, because an older server would ignore a parameter and revoke the lease.
     const route = options?.ifUnused === true ? ({ method: "POST", path: `${pathOf(id)}/release` } as const) : null;
-    const request = { method: "DELETE", path: pathOf(id), ...route, effect: "idempotent", needs: "shared" } as const;
+    const request = { method: "DELETE", path: pathOf(id), ...route, effect: "idempotent", needs: "shared", hedge: "write" } as const;
     return (await send({ ...callOptionsOf(options), ...request, take: jsonWith<{ ended: boolean }>("ended") })).ended;
   };
   const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {

@@ -94,5 +94,6 @@ function pageCall<T extends object>(given: ListOptions, field: keyof T & string,
   const [first] = Object.entries(newer).flatMap(([name, value]) => (value === undefined ? [] : [name]));
   const path = `/v1/kv?${queryOf({ ...older, maxAgeMs, ...newer })}`;
   const needs = read === "linearizable" ? "shared" : "local";
-  return { method: "GET", path, ...callOptionsOf(given), effect: "read", needs, newer: first, take: jsonWith<T>(field) };
+  const hedge = read === "linearizable" ? "list" : undefined;
+  return { method: "GET", path, ...callOptionsOf(given), effect: "read", needs, hedge, newer: first, take: jsonWith<T>(field) };
 }

@@ -51,7 +51,7 @@ export function untilFewerSlots(watcher: Watcher, name: WireBytes, count: number
     const released = new Set<number>();
     let hasRoom = false;
     try {
-      for await (const seen of eventsAt(transport, endpoints.order()[0] ?? "", watched)) {
+      for await (const seen of eventsAt(transport, watcher.readKey, endpoints.order()[0] ?? "", watched)) {
         if (seen === "progress") continue;
         if (seen === "gap") {
           const slots = await listSlots(watcher, name, { signal });

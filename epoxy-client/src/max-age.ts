@@ -28,7 +28,12 @@ export function maxAgeOf({ maxAgeMs, read }: MaxAgeOption & { readonly read?: un
 
 /** @param linearizable the same read for a server that refuses `maxAgeMs`. A linearizable read meets every bound */
 export function withFallback<T extends Served>(bounded: Call<T>, linearizable: () => Call<T>): Call<T> {
-  return { ...bounded, needs: "bounded", without: { option: "maxAgeMs", call: () => markedLinearizable(linearizable()) } };
+  return {
+    ...bounded,
+    needs: "bounded",
+    hedge: "bounded",
+    without: { option: "maxAgeMs", call: () => markedLinearizable(linearizable()) },
+  };
 }
 
 export function markedLinearizable<T extends Served>(call: Call<T>): Call<T> {

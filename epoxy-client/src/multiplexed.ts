@@ -30,13 +30,16 @@ const noBytes = new Uint8Array(0);
 const NEWLINE = 0x0a;
 const decoder = new TextDecoder();
 
-/** @returns a function to call when one of the requests is aborted: it closes the connection if no other awaits a response */
+/** @returns a function to call when one of the requests is aborted: the connection is closed once no other awaits a response */
 export function sendMultiplexed(agent: Agent, base: string, members: readonly Multiplexed[], ended: Ended): (cause: Error) => void {
   const waiting = () => members.filter(({ pending }) => !pending.isOver());
   let isSent = false;
   let isReplaced = false;
+  /** Why a request was aborted. Its response may never come, and would keep the connection open. */
+  let abandoned: Error | null = null;
   const endAll = (hadResponses: boolean, end: (pending: Multiplexed["pending"]) => void) => {
     if (isReplaced) return;
+    abandoned = null;
     ended(hadResponses);
     for (const { pending } of waiting()) end(pending);
   };
@@ -53,8 +56,12 @@ export function sendMultiplexed(agent: Agent, base: string, members: readonly Mu
     });
     return false;
   };
+  const abortIfUnused = (): void => {
+    if (abandoned !== null && waiting().length === 0) abort(abandoned);
+  };
   let onAborted = (cause: Error): void => {
-    if (waiting().length === 0) abort(cause);
+    abandoned = cause;
+    abortIfUnused();
   };
   const read = createReader(members);
   const chunks: Uint8Array[] = [];
@@ -79,6 +86,7 @@ export function sendMultiplexed(agent: Agent, base: string, members: readonly Mu
     onData(chunk) {
       if (hasLines) read(chunk, start.headers);
       else chunks.push(chunk);
+      if (abandoned !== null) queueMicrotask(abortIfUnused);
     },
     onEnd() {
       const { status } = start;

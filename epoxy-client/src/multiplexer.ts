@@ -42,8 +42,9 @@ export function createMultiplexer(ports: Ports, endpoint: string): Multiplexer {
   let isClosed = false;
 
   async function sendAlone(outgoing: EndpointRequest): Promise<Received> {
-    const { method, path, common, headers, body, timeoutMs, graceMs, signal } = outgoing;
-    const request = { method, url: `${base}${path}`, headers: Object.assign({}, common, headers), body, timeoutMs, graceMs, signal };
+    const { method, path, common, body, timeoutMs, graceMs, signal, cancellation } = outgoing;
+    const headers = Object.assign({}, common, outgoing.headers);
+    const request = { method, url: `${base}${path}`, headers, body, timeoutMs, graceMs, signal, cancellation };
     inFlight++;
     try {
       const response = await exchange(ports, request);

@@ -2,6 +2,7 @@
 import type { ErrorCode } from "../../protocol/errors.ts";
 import { textOf } from "./bytes.ts";
 import { type Failure, NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
+import type { HedgeKind } from "./hedging.ts";
 import type { Received, Request } from "./http.ts";
 import type { NoResponse } from "./pending.ts";
 import { retryAfterMs } from "./retry-after.ts";
@@ -25,6 +26,8 @@ export type Call<T> = {
    * that must be fresh, which takes a quorum.
    */
   readonly needs?: "local" | "shared" | "bounded";
+  /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
+  readonly hedge?: HedgeKind | undefined;
   readonly timeoutMs?: number | undefined;
   readonly maxAttempts?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -173,6 +176,11 @@ export function noResponseError<T>(error: NoResponse, endpoint: string, what: Ca
  */
 export function isNotEpoxy(code: string): boolean {
   return code === "http404" || code === notEpoxyCode;
+}
+
+/** A failed condition or a missing lease is decided by consensus. It is the call's result, even after an attempt of unknown outcome. */
+export function isVerdict({ status, code }: RequestError): boolean {
+  return status === 412 || code === "leaseNotFound";
 }
 
 /** Whether this error comes from a proxy, which may have forwarded the request first. */

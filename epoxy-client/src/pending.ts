@@ -21,11 +21,24 @@ export class NoResponse extends Error {
   }
 }
 
+/** Aborts one attempt. Every call that may be hedged needs one, and an AbortController with a listener is slow to create. */
+export type Cancellation = { isCancelled: boolean; onCancel: (() => void) | null };
+
+export function createCancellation(): Cancellation {
+  return { isCancelled: false, onCancel: null };
+}
+
+export function cancel(cancellation: Cancellation): void {
+  cancellation.isCancelled = true;
+  cancellation.onCancel?.();
+}
+
 export type Limits = {
   readonly timeoutMs: number;
   /** How much longer to wait for the response once the request was sent. */
   readonly graceMs: number;
   readonly signal?: AbortSignal | undefined;
+  readonly cancellation?: Cancellation | undefined;
 };
 export type Pending<T> = {
   /** @throws NoResponse */
@@ -37,8 +50,9 @@ export type Pending<T> = {
   fail(why: NoResponseReason, cause: Error): void;
 };
 
-/** @param abort called on timeout, or when the signal is aborted */
-export function createPending<T>(runtime: Runtime, { timeoutMs, graceMs, signal }: Limits, abort: (cause: Error) => void): Pending<T> {
+/** @param abort called on timeout, on cancellation, or when the signal is aborted */
+export function createPending<T>(runtime: Runtime, limits: Limits, abort: (cause: Error) => void): Pending<T> {
+  const { timeoutMs, graceMs, signal, cancellation } = limits;
   let isSent = false;
   let isOver = false;
   let resolve: (response: T) => void = () => undefined;
@@ -52,6 +66,7 @@ export function createPending<T>(runtime: Runtime, { timeoutMs, graceMs, signal 
     isOver = true;
     cancelTimer();
     offAbort();
+    if (cancellation !== undefined) cancellation.onCancel = null;
     return true;
   };
   const fail = (why: NoResponseReason, cause: Error) => {
@@ -68,7 +83,8 @@ export function createPending<T>(runtime: Runtime, { timeoutMs, graceMs, signal 
     else late();
   });
   const offAbort = signal === undefined ? () => undefined : onAbort(signal, aborted);
-  if (signal?.aborted === true) aborted();
+  if (cancellation !== undefined) cancellation.onCancel = aborted;
+  if (signal?.aborted === true || cancellation?.isCancelled === true) aborted();
   return {
     response,
     isOver: () => isOver,

@@ -2,10 +2,22 @@
 import { type OwnCluster, otherCluster, otherClusterCode } from "./cluster-id.ts";
 import type { Endpoints, Health } from "./endpoints.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "./errors.ts";
+import { hedgedAttempt, type Raced } from "./hedged-attempt.ts";
+import { type Hedging, hedgeKindOf } from "./hedging.ts";
 import type { Ports } from "./http.ts";
 import type { Multiplexer } from "./multiplexer.ts";
-import { type Call, isNotEpoxy, isOfProxy, isPathUnknown, mostInformative, noResponseError, type Outcome, outcomeOf } from "./outcome.ts";
-import { NoResponse } from "./pending.ts";
+import {
+  type Call,
+  isNotEpoxy,
+  isOfProxy,
+  isPathUnknown,
+  isVerdict,
+  mostInformative,
+  noResponseError,
+  type Outcome,
+  outcomeOf,
+} from "./outcome.ts";
+import { type Cancellation, NoResponse } from "./pending.ts";
 import type { RequestKeys } from "./request-keys.ts";
 import { type AttemptTarget, createRetryOrder } from "./retry-order.ts";
 import type { Throttle } from "./throttle.ts";
@@ -15,6 +27,7 @@ export type Transport = Ports & {
   readonly endpoints: Endpoints;
   /** By endpoint. */
   readonly throttles: ReadonlyMap<string, Throttle>;
+  readonly hedging: Hedging;
   readonly token: Token;
   /** By endpoint: the token of the latest request. */
   readonly sentTokens: Map<string, string | null>;
@@ -42,7 +55,7 @@ const unknownPathMs = 60_000;
 const refusedThere = new Set([408, 421, 429, 503, 507]);
 
 /** `key`: the idempotency key, the same for all attempts and paths of a call. null: it needs none. */
-type Attempt = AttemptTarget & { readonly key: string | null };
+type Attempt = AttemptTarget & { readonly key: string | null; readonly cancellation: Cancellation | undefined };
 
 /** @throws NothingHappened, OutcomeUnknown */
 export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
@@ -50,36 +63,44 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const { timeoutMs = transport.timeoutMs, signal } = what;
   const maxAttempts = Math.min(transport.maxAttempts, what.maxAttempts ?? Number.POSITIVE_INFINITY);
   if (!Number.isFinite(timeoutMs)) throw unsent("badRequest", `timeoutMs must be a number of milliseconds, not ${timeoutMs}`);
-  const order = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
+  const trial = what.effect === "keyed" || what.hedge === "write" ? endpoints.beginWrite() : null;
+  const usualOrder = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
+  const order = trial === null ? usualOrder : () => [...new Set([trial, ...usualOrder()])];
   const retryOrder = createRetryOrder(transport.runtime, { order, timeoutMs, isOnce: what.effect === "once", signal, closed });
   let key = what.key ?? (what.effect === "keyed" ? requestKeys.make() : null);
   let isKeyOld = false;
   const reasons = new Map<string, RequestError>();
   let unknown: OutcomeUnknown | null = null;
   let last: RequestError | null = null;
+  const sendTo = ({ url, timeoutMs }: AttemptTarget, cancellation?: Cancellation) =>
+    attemptUnlessBusy(transport, what, { url, timeoutMs, key, cancellation }, reasons.has(url), url === trial);
+  const onFailure = (url: string, error: RequestError): void => {
+    reasons.set(url, error);
+    retryOrder.postpone(url, Number(error.details["retryAfterMs"] ?? 0));
+  };
   for (let attempts = 0; attempts < maxAttempts; ) {
     const target = await retryOrder.next();
     if (target === null) break;
-    const outcome = await attemptUnlessBusy(
-      transport,
-      what,
-      { url: target.url, timeoutMs: target.timeoutMs, key },
-      reasons.has(target.url),
-    );
+    const kind = reasons.size === 0 ? hedgeKindOf(transport, what) : null;
+    const { outcome, hedgeError }: Raced<T> =
+      kind === null ? { outcome: await sendTo(target) } : await hedgedAttempt(transport, kind, target, sendTo);
+    if (hedgeError instanceof OutcomeUnknown) unknown ??= hedgeError;
+    if (hedgeError !== undefined && isRetryable(hedgeError, what)) {
+      onFailure(hedgeError.endpoint, hedgeError);
+      retryOrder.skip(hedgeError.endpoint);
+    }
     // A request that was not sent does not count as an attempt. It can be sent once the endpoint has responded to others.
     if (outcome === null) {
       if (!reasons.has(target.url)) reasons.set(target.url, tooBusy(target.url));
       continue;
     }
     attempts++;
-    endpoints.report(target.url, "result" in outcome ? "ready" : healthAfter(outcome, what, target));
     const isDecided = "result" in outcome || isVerdict(outcome);
     if (isDecided) unsettled.delete(what.key);
     if ("result" in outcome) return outcome.result;
     if (isDecided) throw outcome;
     if (outcome instanceof OutcomeUnknown) unknown ??= outcome;
-    reasons.set(target.url, outcome);
-    retryOrder.postpone(target.url, Number(outcome.details["retryAfterMs"] ?? 0));
+    onFailure(target.url, outcome);
     // The process was paused until the key's hour had closed. No other request used the key, so it is safe to replace it.
     if (outcome.code === "idempotencyKeyExpired" && what.key === undefined && unknown === null && !isKeyOld) {
       isKeyOld = true;
@@ -98,11 +119,6 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   if (unknown !== null && what.key !== undefined) remember(unsettled, what.key, unknown);
   const earlier = last.code === "badRequest" ? undefined : unsettled.get(what.key);
   throw unknown ?? (earlier === undefined ? last : stillUnknown(earlier, last));
-}
-
-/** A failed condition or a missing lease is decided by consensus. It is the call's result, even after an attempt of unknown outcome. */
-function isVerdict({ status, code }: RequestError): boolean {
-  return status === 412 || code === "leaseNotFound";
 }
 
 /** The refusal says nothing about the earlier attempt, but it explains why the retry did not help. */
@@ -130,15 +146,26 @@ function healthAfter<T>({ status, code, endpoint }: RequestError, { needs, effec
   return needs === "local" ? "unreachable" : "localOnly";
 }
 
-/** null: not sent, because the endpoint has refused other requests and is still busy. */
-async function attemptUnlessBusy<T>(transport: Transport, what: Call<T>, target: Attempt, isRetry: boolean): Promise<Outcome<T> | null> {
+/** Sends one attempt, and records what it shows about the endpoint. null: not sent, because the endpoint is shedding load. */
+async function attemptUnlessBusy<T>(
+  transport: Transport,
+  what: Call<T>,
+  target: Attempt,
+  isRetry: boolean,
+  isTrial: boolean,
+): Promise<Outcome<T> | null> {
   // A server that sheds writes still serves bounded reads from its store, so only their retries are throttled.
   const mayBeRefused = what.effect === "keyed" || what.needs === "shared" || (what.needs === "bounded" && isRetry);
   const sent = mayBeRefused && what.isUrgent !== true ? transport.throttles.get(target.url)?.begin() : undefined;
   if (sent === null) return null;
   const outcome = await attempt(transport, what, target);
   // A refusal with a reason is about this request, and says nothing about the load of the server.
-  sent?.end(!("result" in outcome) && outcome.status === 429 && outcome.details["reason"] === undefined);
+  const isShed = !("result" in outcome) && outcome.status === 429 && outcome.details["reason"] === undefined;
+  sent?.end(isShed);
+  if (isShed) transport.hedging.onShed(target.url);
+  if (target.cancellation?.isCancelled === true) return outcome;
+  transport.endpoints.report(target.url, "result" in outcome ? "ready" : healthAfter(outcome, what, target));
+  if (isTrial && ("result" in outcome || isVerdict(outcome))) transport.endpoints.moveTo(target.url);
   return outcome;
 }
 
@@ -204,7 +231,7 @@ async function send<T>(transport: Transport, what: Call<T>, target: Attempt): Pr
 async function sendWithToken<T>(
   transport: Transport,
   what: Call<T>,
-  { url, timeoutMs, key }: Attempt,
+  { url, timeoutMs, key, cancellation }: Attempt,
   token: string | null,
 ): Promise<Outcome<T>> {
   const { cluster, multiplexers, requestKeys, sentTokens } = transport;
@@ -216,7 +243,7 @@ async function sendWithToken<T>(
   // Multiplexed requests share one token. The first request with another one is sent alone, which also flushes the pending group.
   const canMultiplex = what.canMultiplex === true && sentTokens.get(url) === token;
   sentTokens.set(url, token);
-  const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, canMultiplex };
+  const request = { method, path, common, headers, body, timeoutMs, graceMs, signal, cancellation, canMultiplex };
   const received = await (multiplexers.get(url) as Multiplexer).send(request);
   const response = { endpoint: url, status: received.status, headers: received.headers, bytes: received.bytes, json: received.json };
   cluster.served(response);

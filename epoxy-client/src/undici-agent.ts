@@ -4,6 +4,7 @@ import { buildConnector, type Dispatcher, Agent as Undici } from "undici";
 import { lookupOrLastKnown } from "../../dns/lookup.ts";
 import { type Agent, httpUrl, type Received } from "./http.ts";
 import type { NoResponseReason } from "./pending.ts";
+import { onAbort } from "./waiting.ts";
 
 const whyByCode: Readonly<Record<string, NoResponseReason>> = {
   UND_ERR_CLOSED: "closed",
@@ -58,8 +59,22 @@ function connectorOf({ ca, cert, key, passphrase }: GivenTls): buildConnector.co
 export function createAgent(tls: GivenTls = {}): Agent {
   // Without the maximum, the server's Keep-Alive header overrides the timeout, and a load balancer may drop the idle connection first.
   const undici = new Undici({ connect: connectorOf(tls), pipelining: 1, keepAliveTimeout: 4_000, keepAliveMaxTimeout: 4_000 });
+  /** The requests in flight that were not aborted. */
+  let awaited = 0;
+  let onDrained = (): void => undefined;
+  let closing: Promise<void> | null = null;
   return {
     dispatch({ url, method, headers, body }, progress) {
+      if (closing !== null) {
+        progress.onError("closed", new Error("the client is closed"));
+        return () => undefined;
+      }
+      let isAwaited = true;
+      awaited++;
+      const finish = (): void => {
+        if (isAwaited && --awaited === 0) onDrained();
+        isAwaited = false;
+      };
       let connection: Dispatcher.DispatchController | null = null;
       const handler: Dispatcher.DispatchHandler = {
         onRequestStart(controller) {
@@ -69,23 +84,45 @@ export function createAgent(tls: GivenTls = {}): Agent {
         },
         onResponseStart: (_controller, status, given) => progress.onResponse(status, inText(given)),
         onResponseData: (_controller, chunk) => progress.onData(chunk),
-        onResponseEnd: () => progress.onEnd(),
-        onResponseError: (_controller, error) => progress.onError(whyByCode[(error as { code?: string }).code ?? ""] ?? "lost", error),
+        onResponseEnd() {
+          finish();
+          progress.onEnd();
+        },
+        onResponseError(_controller, error) {
+          finish();
+          progress.onError(whyByCode[(error as { code?: string }).code ?? ""] ?? "lost", error);
+        },
       };
       try {
         const { origin, path } = placeOf(url);
         undici.dispatch({ origin, path, method, headers, body: body ?? null }, handler);
       } catch (error) {
+        finish();
         progress.onError("unusable", error as Error);
       }
-      return (cause) => connection?.abort(cause);
+      return (cause) => {
+        finish();
+        connection?.abort(cause);
+      };
     },
     async openStream({ url, headers, headersMs, signal }) {
       const limits = { headersTimeout: headersMs, bodyTimeout: 0, signal };
-      const { statusCode, headers: given, body } = await undici.request({ ...placeOf(url), method: "GET", headers, ...limits });
-      return { status: statusCode, headers: inText(given), body };
+      const opening = undici.request({ ...placeOf(url), method: "GET", headers, ...limits });
+      const response = await new Promise<Dispatcher.ResponseData>((resolve, reject) => {
+        // undici acts on the signal only once it has a connection.
+        const unsubscribe = onAbort(signal, () => reject(signal.reason));
+        opening.then(resolve, reject).finally(unsubscribe);
+      });
+      return { status: response.statusCode, headers: inText(response.headers), body: response.body };
     },
-    close: () => undici.close(),
+    close() {
+      // undici's own `close` would also wait for aborted requests that are still connecting.
+      closing ??= new Promise<void>((resolve) => {
+        onDrained = resolve;
+        if (awaited === 0) resolve();
+      }).then(() => undici.destroy());
+      return closing;
+    },
   };
 }
 

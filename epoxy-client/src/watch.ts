@@ -98,7 +98,16 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
   const beganMs = runtime.nowMs();
   let position = after ?? (gapFirst === true ? unknownPosition : undefined);
   let lastSeen = null as { readonly url: string; readonly atMs: number } | null;
+  let moves = endpoints.moves();
+  let hasGap = false;
+  // The list after a gap may have gone to another datacenter, which lacked changes from before the gap (spec/CLIENT.md step 9).
+  const mustMove = () => hasGap && endpoints.moves() !== moves;
   for (let failures = 1; !signal.aborted; failures++) {
+    if (mustMove()) {
+      lastSeen = { url: endpoints.order()[0] as string, atMs: runtime.nowMs() };
+      position = unknownPosition;
+      moves = endpoints.moves();
+    }
     const outageMs: number = runtime.nowMs() - (lastSeen?.atMs ?? 0);
     const stayMs = lastSeen === null ? 0 : reconnectMs.same - outageMs;
     const url: string = lastSeen !== null && stayMs > 0 ? lastSeen.url : (endpoints.order()[0] as string);
@@ -116,7 +125,8 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
         // Only a new position or a long-lived stream resets the backoff.
         if (event.id !== position || runtime.nowMs() - requestedMs > reopenMs) failures = 0;
         if (event.id !== "") position = event.id;
-        if (event.event === "cut") break;
+        if (event.event === "cut" || mustMove()) break;
+        hasGap ||= event.event === "gap";
         yield event;
       }
     } catch (error) {
