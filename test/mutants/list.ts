@@ -1,4 +1,5 @@
 import { boundedReads } from "./bounded-reads.ts";
+import { clientHedging } from "./client-hedging.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
 import { hedging } from "./hedging.ts";
@@ -30,5 +31,6 @@ export const mutants: readonly Mutant[] = [
   ...keys,
   ...tombstones,
   ...undelete,
+  ...clientHedging,
   ...consul,
 ];

@@ -30,7 +30,7 @@ export function startClients(scene: Scene): Servers {
       connect: (host) => (regions.get(host) === bad && scene.isDraining ? null : servers.connect(host, undefined, tripMs(host) / 2)),
     });
     const endpoints = [...regions.keys()].sort((a, b) => tripMs(a) - tripMs(b)).map((host) => `http://${host}`);
-    return assembleClient({ endpoints }, { runtime, agent });
+    return assembleClient({ endpoints, hedge: "all" }, { runtime, agent });
   }
 
   world.schedule.after(1, async () => {

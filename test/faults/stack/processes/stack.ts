@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl } from "../../../../cli/dev/layout.ts";
-import { assembleClient } from "../../../../epoxy-client/src/assemble.ts";
+import { clientFactory } from "../clients.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import type { Agent } from "../../../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../../../epoxy-client/src/runtime.ts";
@@ -44,6 +44,7 @@ export function createProcessStack(
     const { length } = cluster.apis(datacenter);
     return length > 1 && serverRng.chance(0.5) ? { server: serverRng.between(0, length - 1) } : "server";
   };
+  const connect = clientFactory(rng.fork("hedging"), report.count);
   const connectsMs = new Map<string, number>();
   const injection = { rng: rng.fork("databases"), count: report.count };
   let areDatabasesFailing = false;
@@ -55,7 +56,7 @@ export function createProcessStack(
     storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) =>
-      assembleClient({ endpoints: endpointsFrom(first) }, { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
+      connect(endpointsFrom(first), { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
     startGateways: (datacenters) => startGateways(cluster, datacenters.map(endpointsFrom), report),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
     async pause(datacenter, ms) {

@@ -1,5 +1,5 @@
 /** The simulator as a `Stack`: the real client, routes and replicas in virtual time. */
-import { assembleClient } from "../../../../epoxy-client/src/assemble.ts";
+import { clientFactory } from "../clients.ts";
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
 import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
@@ -49,6 +49,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   const datacenterAt = (datacenter: number) => cluster.datacenters[datacenter - 1] as SimDatacenter;
   const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
   const endpointsFrom = (first: number) => [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
+  const connect = clientFactory(rng.fork("hedging"), shape.count);
   const form = async () => {
     if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
     for (const driver of cluster.drivers) driver.stopped = true;
@@ -61,7 +62,7 @@ export function createSimStack(world: World, shape: Shape): SimStack {
       [...observer.ledger.mirrors.values()].some(
         ({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
       ),
-    connect: (first) => assembleClient({ endpoints: endpointsFrom(first) }, { runtime, agent: createAgent(runtime, servers) }),
+    connect: (first) => connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }),
     startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom)),
     async importKeys(client, entries) {
       const size = Math.max(1, Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes));
