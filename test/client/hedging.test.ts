@@ -58,7 +58,13 @@ test("CLIENT 10: without a fault, a standby costs one watch and one read, howeve
   const without = await costOf("off");
   assert.deepEqual(without.watched, [1]);
   const cost = await costOf("reads");
-  assert.deepEqual([cost.sent, cost.watched.sort()], [[...without.sent, 1], [1, 2]]);
+  assert.deepEqual(
+    [cost.sent, cost.watched.sort()],
+    [
+      [...without.sent, 1],
+      [1, 2],
+    ],
+  );
 });
 
 test("CLIENT 10: leader() reports each leader once while it leaves a silent server", async (t) => {

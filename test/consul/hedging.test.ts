@@ -15,8 +15,14 @@ for (const mode of ["consistent", "stale"])
     ];
     gateway.before(/jobs.*&cursor[^&]*&entries=values/, () => native.txn({ checks: [], commands }).then(() => sleep(1_000)));
     const { json } = await gateway.get(`jobs/?recurse&${mode}`);
-    assert.deepEqual(json.map(({ Key }) => Key), ["jobs/a", "jobs/m"]);
-    assert.deepEqual(gateway.sent.filter((text) => text.startsWith(`${urlOf(2)}/gateway/collect`)), []);
+    assert.deepEqual(
+      json.map(({ Key }) => Key),
+      ["jobs/a", "jobs/m"],
+    );
+    assert.deepEqual(
+      gateway.sent.filter((text) => text.startsWith(`${urlOf(2)}/gateway/collect`)),
+      [],
+    );
   });
 
 test("the late renewal of a session is hedged", async (t) => {

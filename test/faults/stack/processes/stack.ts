@@ -3,7 +3,6 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl } from "../../../../cli/dev/layout.ts";
-import { clientFactory } from "../clients.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import type { Agent } from "../../../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../../../epoxy-client/src/runtime.ts";
@@ -13,6 +12,7 @@ import { eventually, scaled } from "../../../support/wait.ts";
 import type { Target, TortureCluster } from "../../torture/cluster.ts";
 import { cutLinks, slowStore } from "../../torture/faults.ts";
 import { countRecoveries } from "../../torture/recovery-counts.ts";
+import { clientFactory } from "../clients.ts";
 import type { Stack } from "../stack.ts";
 import { attempt, insist } from "../workload/work.ts";
 import { type Injection, injectDatabaseFaults, killDatabase } from "./database-faults.ts";
@@ -55,8 +55,7 @@ export function createProcessStack(
     runtime: systemRuntime,
     storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
-    connect: (first) =>
-      connect(endpointsFrom(first), { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
+    connect: (first) => connect(endpointsFrom(first), { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
     startGateways: (datacenters) => startGateways(cluster, datacenters.map(endpointsFrom), report),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
     async pause(datacenter, ms) {

@@ -1,5 +1,5 @@
 /** The simulator as a `Stack`: the real client, routes and replicas in virtual time. */
-import { clientFactory } from "../clients.ts";
+
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
 import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
@@ -11,6 +11,7 @@ import { hold, startFaults } from "../../../../sim/faults.ts";
 import { createObserver } from "../../../../sim/invariants/observer.ts";
 import { settle } from "../../../../sim/run.ts";
 import { pause, violate, type World } from "../../../../sim/world.ts";
+import { clientFactory } from "../clients.ts";
 import type { Stack } from "../stack.ts";
 import { attempt } from "../workload/work.ts";
 import { createAgent } from "./agent.ts";
