@@ -87,14 +87,17 @@ function waitedMs({ clock, blocked }: Context, id: InstanceId): number {
   return clock.monotonicMs() - (blocked.urgent.get(id) ?? Infinity);
 }
 
-/** Step 72: the time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one round. */
+/** Step 72. */
 function delayMs(ctx: Context, owner: ReplicaId): number {
   const { clock, limits } = ctx;
-  const others = otherVoters(ctx);
-  const quorumMs = slowQuorumMs(ctx);
-  const ownerMs = others.includes(owner) ? roundTripMs(ctx, owner) : 2 * quorumMs;
-  const decisionMs = ownerMs + (others.length <= 2 ? Math.max(ownerMs / 2, quorumMs) : Math.max(ownerMs, 2 * quorumMs));
-  return Math.max(limits.hedgeAfterMs, decisionMs) + busyMs(clock, limits.hedgeBusyMs, limits);
+  return Math.max(limits.hedgeAfterMs, decisionMs(ctx, owner)) + busyMs(clock, limits.hedgeBusyMs, limits);
+}
+
+/** The time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one round. */
+function decisionMs(ctx: Context, owner: ReplicaId): number {
+  const [ownerMs, quorumMs] = [roundTripMs(ctx, owner), slowQuorumMs(ctx)];
+  if (owner === ctx.identity.replica?.self) return 3 * quorumMs;
+  return otherVoters(ctx).length <= 2 ? ownerMs + Math.max(ownerMs / 2, quorumMs) : 2.25 * (ownerMs + quorumMs);
 }
 
 function sinceRequestMs({ clock, health }: Context, owner: ReplicaId): number {

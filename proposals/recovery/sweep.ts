@@ -141,7 +141,7 @@ function recoverDue(ctx: Context, state: State, undecided: readonly InstanceId[]
   const isFirst = (id: InstanceId): boolean => stuck.get(id)?.ballot === null && stuck.get(id)?.attempts === 0;
   const isDue = kind === "hedge" ? isFirst : schedule.isDue;
   const due = undecided
-    .filter((id) => !recoverer.running.has(id) && isDue(id) && !fetcher.canBeFetched(id))
+    .filter((id) => !recoverer.running.has(id) && isDue(id) && !fetcher.canBeFetched(id, kind === "hedge" ? ownerOf(id) : undefined))
     .sort((a, b) => firstSeen(a) - firstSeen(b) || a - b);
   let bytesInFlight = 0;
   let largeWaits = false;

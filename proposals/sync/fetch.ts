@@ -38,7 +38,7 @@ type Fetching = {
 
 /** Each method is documented at the function that implements it. */
 export type Fetcher = {
-  canBeFetched(id: InstanceId): boolean;
+  canBeFetched(id: InstanceId, except?: ReplicaId): boolean;
   lacks(peer: ReplicaId, id: InstanceId): boolean;
   isWanted(peer: ReplicaId, id: InstanceId): boolean;
   isGone(epoch: Epoch, ids: readonly InstanceId[]): boolean;
@@ -54,7 +54,7 @@ export type Fetcher = {
 export function createFetcher(ctx: Context): Fetcher {
   const fetching: Fetching = { from: new Map(), lacking: new Map(), pageMs: new Map(), tookMs: new Map(), counts: new Map() };
   return {
-    canBeFetched: (id) => canBeFetched(ctx, fetching, id),
+    canBeFetched: (id, except) => canBeFetched(ctx, fetching, id, except),
     lacks: (peer, id) => lacks(fetching, peer, id),
     isWanted: (peer, id) => isWanted(ctx, fetching, peer, id),
     isGone: (epoch, ids) => isGone(ctx, fetching, epoch, ids),
@@ -78,9 +78,9 @@ function lacks(fetching: Fetching, peer: ReplicaId, id: InstanceId): boolean {
 }
 
 /** Whether a reachable peer has executed the instance and has not reported it missing. */
-function canBeFetched(ctx: Context, fetching: Fetching, id: InstanceId): boolean {
+function canBeFetched(ctx: Context, fetching: Fetching, id: InstanceId, except?: ReplicaId): boolean {
   for (const peer of ctx.health.all.keys())
-    if (hasExecuted(ctx, peer, id) && !lacks(fetching, peer, id) && !suspected(ctx, peer)) return true;
+    if (peer !== except && hasExecuted(ctx, peer, id) && !lacks(fetching, peer, id) && !suspected(ctx, peer)) return true;
   return false;
 }
 

@@ -6,7 +6,7 @@ const RECOVER = "proposals/recovery/recover.ts";
 
 /** spec/PROPOSAL.md steps 72 to 76: each mutant removes one guard of hedging. */
 export const hedging: readonly Mutant[] = [
-  mutant("72: the delay ignores a distant owner", HEDGE, "Math.max(ownerMs, 2 * quorumMs)", "2 * quorumMs", "proposals/hedge: contended writes without a fault"),
+  mutant("72: the delay ignores a distant owner", HEDGE, "2.25 * (ownerMs + quorumMs)", "3 * quorumMs", "proposals/hedge: contended writes without a fault"),
   mutant("72a: a server without the owner's requests takes it for silent", HEDGE, " && sinceMs < 2 * ctx.limits.quorumLostMs", "", "proposals/hedge: an unknown payload is left"),
   mutant("74: a hedge preempts another recovery", RECOVER, "isTaken ? null", "false ? null", "proposals/hedge: two servers of a datacenter"),
   mutant("74: a hedge counts as a recovery", RECOVER, "else ctx.meter.count(\"epoxy_recoveries_total\")", "ctx.meter.count(\"epoxy_recoveries_total\")", "proposals/hedge: a hedge finishes a stalled write"),

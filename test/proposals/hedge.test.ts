@@ -69,6 +69,15 @@ test("74: a hedge finishes a stalled write, sends its owner only the Commit, and
   for (const id of [1, 2, 3]) assert.deepEqual(cluster.process(id).warnings, []);
 });
 
+test("74: an instance is hedged although its failed owner has reported it as executed", async (t) => {
+  const { cluster, faults } = await observed(t);
+  faults.push(({ from, to, kind }) => ((from === 1 && kind === "commit") || (to === 1 && kind === "downloadInstances")) && "lost");
+  await cluster.propose(1, set("k", "v"));
+  await sleep(700);
+  await cluster.process(1).kill();
+  assert.equal(await takesAtMost(HEDGED_MS, cluster.read(2, "k")), "v");
+});
+
 test("72: contended writes without a fault cause no hedge, also with a distant voter", async (t) => {
   const { cluster, faults, count } = await observed(t, { datacenters: 5 });
   faults.push(({ from, to }) => (from === 5 || to === 5 ? 200 : 20));
