@@ -22,12 +22,15 @@ export const REMOVED = "removed";
 export const UNKNOWN = "unknownMember";
 
 const REFUSAL_LOG_EVERY_MS = 600_000;
+const HEARTBEATS_KEPT = 8;
 
 export type Peer = {
   readonly lastSeenMs: number | null;
   /** When its last message with requests arrived at this process. */
   readonly lastRequestMs: number | null;
   readonly roundTripMs: number | null;
+  /** The round trips of the last few heartbeats. */
+  readonly heartbeatsMs: readonly number[];
   readonly epoch: number;
   readonly status: ReplicaStatus | null;
   readonly incarnation: string;
@@ -112,6 +115,7 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
       lastSeenMs: null,
       lastRequestMs: null,
       roundTripMs: null,
+      heartbeatsMs: [],
       epoch: 0,
       status: null,
       incarnation: "",
@@ -151,6 +155,7 @@ function recordReply(table: Table, id: ReplicaId, { header, reply }: PeerRespons
   if (roundTripMs !== null) {
     const sampleMs = Math.min(roundTripMs, limits.peerTimeoutMs);
     peer.roundTripMs = peer.roundTripMs === null ? sampleMs : peer.roundTripMs * 0.8 + sampleMs * 0.2;
+    if (reply.kind === "syncOk") peer.heartbeatsMs = [...peer.heartbeatsMs, sampleMs].slice(-HEARTBEATS_KEPT);
   }
   peer.epoch = header.epoch;
   peer.status = header.status;

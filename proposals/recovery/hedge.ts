@@ -95,8 +95,10 @@ function delayMs(ctx: Context, owner: ReplicaId): number {
 
 /** The time in which a healthy owner's decision arrives. With up to three voters, step 24a saves one round. */
 function decisionMs(ctx: Context, owner: ReplicaId): number {
-  const [ownerMs, quorumMs] = [roundTripMs(ctx, owner), slowQuorumMs(ctx)];
+  const quorumMs = slowQuorumMs(ctx);
   if (owner === ctx.identity.replica?.self) return 3 * quorumMs;
+  // The replies that a fault has delayed inflate the average, which must not give the owner more time at its next fault.
+  const ownerMs = Math.min(roundTripMs(ctx, owner), Math.min(...(ctx.health.get(owner)?.heartbeatsMs ?? [])) + quorumMs);
   return otherVoters(ctx).length <= 2 ? ownerMs + Math.max(ownerMs / 2, quorumMs) : 2.25 * (ownerMs + quorumMs);
 }
 
@@ -157,6 +159,8 @@ async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: rea
 /** Step 74a: how much longer a late instance is left to its owner, because its payload may still be in transit. */
 function graceMs(ctx: Context, owner: ReplicaId, record: InstanceRecord | null): number {
   const value = record?.value ?? record?.initPayload ?? null;
+  // An own payload is stored before it is sent, so this slot is unused.
+  if (value === null && owner === ctx.identity.replica?.self) return 0;
   // Behind a cut link, the owner commits with other voters.
   if (isSilent(ctx, owner)) return value === null && !isResponding(ctx, owner) ? 3 * delayMs(ctx, owner) : 0;
   return value === null || isTooLargeToRelay(valueWeight(value)) ? Infinity : beyondMs(valueWeight(value), ctx.limits);

@@ -78,6 +78,25 @@ test("74: an instance is hedged although its failed owner has reported it as exe
   assert.equal(await takesAtMost(HEDGED_MS, cluster.read(2, "k")), "v");
 });
 
+test("72: replies that an earlier fault has delayed do not lengthen the hedge delay", async (t) => {
+  const { cluster, faults, stall } = await observed(t);
+  faults.push(({ from, to }) => from === 2 && to === 1 && 1_000);
+  await sleep(1_700);
+  await stall();
+  await takesAtMost(HEDGED_MS, cluster.read(2, "k"));
+});
+
+test("74a: a list does not wait for the sweep if a failed recovery has left a promise on an unused own slot", async (t) => {
+  const { cluster, faults } = await observed(t);
+  const { instance } = await cluster.propose(2, set("k", "v"));
+  faults.push(({ from, kind }) => from === 1 && kind === "recover" && "lost");
+  void codeOf(cluster.replica(1).recover(instance - 1, 1_000));
+  await sleep(5);
+  const page = { prefix: "", after: null, limit: 9, delimiter: "", read: "linearizable", timeoutMs: 5_000 };
+  await takesAtMost(2 * HEDGED_MS, cluster.replica(2).list(page));
+  assert.equal((await cluster.replica(2).instance(instance - 1)).value, "nop");
+});
+
 test("72: contended writes without a fault cause no hedge, also with a distant voter", async (t) => {
   const { cluster, faults, count } = await observed(t, { datacenters: 5 });
   faults.push(({ from, to }) => (from === 5 || to === 5 ? 200 : 20));
