@@ -3,7 +3,18 @@ import type { RunOptions, RunResult } from "./run.ts";
 
 const LINES_MAX = 250;
 
-export function replayCommand({ seed, replicas, servers, operations, narrow, leases, forgetting, bounded, load, outage }: RunOptions): string {
+export function replayCommand({
+  seed,
+  replicas,
+  servers,
+  operations,
+  narrow,
+  leases,
+  forgetting,
+  bounded,
+  load,
+  outage,
+}: RunOptions): string {
   const more = [
     replicas === undefined ? "" : ` --replicas ${replicas}`,
     servers === undefined ? "" : ` --servers ${servers}`,

@@ -76,7 +76,10 @@ test("a third of the runs on real processes have two servers, with every mix of 
 });
 
 test("every case of the fault campaign is in one step with a single build, except the soak on Redis", () => {
-  const commands = steps.flatMap((step) => step.command ?? commandsOf(step)).filter((command) => !command.includes("--baseline")).join(" ");
+  const commands = steps
+    .flatMap((step) => step.command ?? commandsOf(step))
+    .filter((command) => !command.includes("--baseline"))
+    .join(" ");
   const all = suites.flatMap(({ cases }) => cases.map(({ name }) => name));
   assert.deepEqual([...commands.match(/(?<=--case )\S+/g), "soak"].sort(), all.sort());
 });

@@ -37,7 +37,8 @@ const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
 const citus = () => (hasCitus() ? null : "Citus");
 const containers = ["buildah", "containerd", "runc", "iptables", "conntrack", "ip"];
 
-const lacksCommit = (commit: string) => (spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0 ? null : "the git history");
+const lacksCommit = (commit: string) =>
+  spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0 ? null : "the git history";
 
 function upgrade(release: string, commit: string, store?: string): Suite {
   return {
@@ -59,7 +60,9 @@ const torture = (cases: readonly string[], seed = 1, report = cases[0]) =>
   `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed ${seed} --out .epoxy/torture/${report}`;
 const powerLosses = ["outages", "outages-postgres", "power-loss-everysec"];
 const partialFaults = ["partial", "partial-two-servers", "partial-of-five"];
-const otherCases = suites.flatMap(({ cases }) => cases).filter(({ name }) => ![...powerLosses, ...partialFaults].includes(name) && !name.startsWith("soak"));
+const otherCases = suites
+  .flatMap(({ cases }) => cases)
+  .filter(({ name }) => ![...powerLosses, ...partialFaults].includes(name) && !name.startsWith("soak"));
 const CASES_IN_BATCH = 3;
 
 export const steps: readonly Step[] = [

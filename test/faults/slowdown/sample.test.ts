@@ -16,6 +16,7 @@ const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "partition", servers: 2 },
   { ...USUAL, fault: "crash", bad: "VA", regions: [...USUAL.regions, "OR", "JP"], seconds: 2 },
   { ...USUAL, fault: "freeze", throughClient: true },
+  { ...USUAL, fault: "partition", throughClient: true },
 ];
 
 for (const cell of SAMPLE) {

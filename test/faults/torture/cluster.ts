@@ -116,7 +116,10 @@ export async function startTortureCluster(datacenters: number, options: Options 
   let local: LocalCluster;
   try {
     const build = options.baseline === undefined ? {} : { epoxy: mixWith(options.baseline, size) };
-    local = await startCluster({ ...size, ...build, data: folder, restart: false, relayed: true }, { onDied: (death) => void died.push(death) });
+    local = await startCluster(
+      { ...size, ...build, data: folder, restart: false, relayed: true },
+      { onDied: (death) => void died.push(death) },
+    );
   } catch (error) {
     await links.close();
     await stores.stop();

@@ -15,8 +15,8 @@ import { execFileSync } from "node:child_process";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { baselineLauncher } from "../../../bench/etcd/programs.ts";
-import { baselineProcesses } from "./baseline.ts";
 import { readOptions } from "../../../scripts/options.mjs";
+import { baselineProcesses } from "./baseline.ts";
 import { suites } from "./catalog.ts";
 import { startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { lineOf, markdownOf, writeReport } from "./report.ts";
@@ -79,7 +79,10 @@ function refuse(message: string): never {
 }
 
 async function campaign(): Promise<number> {
-  const baseline = values.baseline === undefined ? undefined : await baselineLauncher(values.baseline, new AbortController().signal).catch((error: Error) => refuse(error.message));
+  const baseline =
+    values.baseline === undefined
+      ? undefined
+      : await baselineLauncher(values.baseline, new AbortController().signal).catch((error: Error) => refuse(error.message));
   const commit = baseline === undefined ? commitOf() : `${commitOf()}, mixed with ${values.baseline}`;
   const results: Result[] = [];
   let cluster: TortureCluster | null = null;

@@ -3,14 +3,19 @@ import { type IncomingMessage, request } from "node:http";
 import type { Socket } from "node:net";
 import { type Duplex, PassThrough } from "node:stream";
 import { fixedLimits } from "../../../protocol/limits.ts";
-import { openFrames, REQUEST } from "../../../server/peers/frames.ts";
 import { decodeRequest, LATEST_VERSION } from "../../../protocol/wire/versioned.ts";
+import { openFrames, REQUEST } from "../../../server/peers/frames.ts";
 
 /** What happens to bytes between two datacenters. pass: they are delivered, after any bandwidth limit. */
 export type Delivery = "pass" | "lost" | "cut";
 export type Carry = (from: number, to: number, bytes: number, sender: Duplex) => Promise<Delivery>;
 /** `ports`: of the servers of the datacenter, in the order in which they are tried. */
-type Target = { readonly to: number; readonly ports: readonly number[]; readonly deliver: Carry; readonly onMessage: (body: Buffer) => void };
+type Target = {
+  readonly to: number;
+  readonly ports: readonly number[];
+  readonly deliver: Carry;
+  readonly onMessage: (body: Buffer) => void;
+};
 
 /** Nothing was sent in that case, so another server can be tried without duplicating the message. */
 export function isRefused(error: NodeJS.ErrnoException): boolean {

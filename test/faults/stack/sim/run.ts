@@ -13,7 +13,7 @@ const SCALE = 256;
 /** No run takes this long unless something waits for ever. */
 const HANGS_MS = 900_000;
 
-type Options = { readonly keepsLines?: boolean; /** Drawn from the seed unless given. */ readonly servers?: number | undefined };
+type Options = { readonly keepsLines?: boolean /** Drawn from the seed unless given. */; readonly servers?: number | undefined };
 
 export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false, servers }: Options = {}): Promise<World> {
   const world = createWorld(`stack ${seed}`, { keepsLines });
