@@ -216,7 +216,7 @@ function inDoubt(operation: "read" | "commit"): Error {
     : new EpoxyError("notReady", "the store cannot be reached");
 }
 
-/** Does the same as compare-and-write.lua, in the same order. */
+/** Has the same effect as compare-and-write.lua, but takes the transactions one at a time. */
 function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcome {
   const canWrite = writesAnything(batch);
   const remembered = disk.outcomes.get(processId) ?? new Map<number, { number: number; outcome: BatchOutcome }>();

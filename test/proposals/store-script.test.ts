@@ -23,6 +23,8 @@ const NAMES = [
 ];
 /** Several records of the conflict index are checked with one command. */
 const INDEX_NAMES = Array.from({ length: 8 }, (_, i) => `x:${i}`);
+/** So are other records, if they are known to be small. */
+const INSTANCE_NAMES = Array.from({ length: 4 }, (_, i) => `i:${i}`);
 const BATCHES = 300;
 
 type Process = { readonly memory: Backend; readonly sender: Sender; batches: number };
@@ -57,20 +59,30 @@ const onlyDigest: BatchTransaction = {
   digestDelta: 1n,
 };
 
-/** Most of its checks hold for the stored state. A few do not, and those after another transaction of the batch may not. */
-function randomTransaction(rng: Rng, storage: MemoryDisk): BatchTransaction {
+/**
+ * Most of its checks hold for the stored state. A few do not, and those after another transaction of the batch may not.
+ *
+ * @param writeShare scales its writes. With few, the transactions of a batch are often independent, and form a group
+ */
+function randomTransaction(rng: Rng, storage: MemoryDisk, writeShare: number): BatchTransaction {
   const some = (chance: number) =>
-    [...NAMES, ...(rng.chance(0.5) ? INDEX_NAMES : [])].filter((name) => rng.chance(name.startsWith("x:") ? 2.5 * chance : chance));
+    [...NAMES, ...INSTANCE_NAMES, ...(rng.chance(0.5) ? INDEX_NAMES : [])].filter((name) =>
+      rng.chance(name.startsWith("x:") ? 2.5 * chance : chance),
+    );
   const members = (chance: number) => ["0", "1", "2", "3"].filter(() => rng.chance(chance));
   const tag = rng.id().slice(0, 12);
   const now = (name: string) => Buffer.from(storage.records.get(name) ?? []).toString("latin1", 0, 12) || null;
   const bytesOf = () => Buffer.from(tag + "\xff\0".repeat(rng.pick([0, 1, 3, 10, 185, 186, 2_000])), "latin1");
-  const puts = some(0.2).map((name) => ({ name, bytes: bytesOf() }));
+  const puts = some(0.2 * writeShare).map((name) => ({ name, bytes: bytesOf() }));
   return {
-    checks: some(0.25).map((name) => ({ name, tag: rng.chance(0.1) ? null : rng.chance(0.1) ? tag : now(name) })),
+    checks: some(0.25).map((name) => ({
+      name,
+      tag: rng.chance(0.2 * writeShare) ? rng.pick([null, tag]) : now(name),
+      heldBytes: rng.pick([300, 5_000]),
+    })),
     claims: rng.chance(0.2),
     puts,
-    drops: some(0.15).filter((name) => !puts.some((one) => one.name === name)),
+    drops: some(0.15 * writeShare ** 2).filter((name) => !puts.some((one) => one.name === name)),
     open: { adds: members(0.3), drops: members(0.1), upTo: rng.chance(0.1) ? [{ from: "1", to: "2" }] : [] },
     state: { adds: rng.chance(0.5) ? [`new ${rng.id()}`] : [], drops: storage.state.filter(() => rng.chance(0.05)) },
     appends: Array.from({ length: rng.pick([0, 0, 1, 2]) }, bytesOf),
@@ -120,7 +132,8 @@ for (const format of [1, 4, 9])
     for (let i = 0; i < BATCHES; i++) {
       const process = rng.pick(processes);
       // The first one changes the digest and nothing else.
-      const transactions = i === 0 ? [onlyDigest] : Array.from({ length: rng.between(1, 4) }, () => randomTransaction(rng, storage));
+      const transactions =
+        i === 0 ? [onlyDigest] : Array.from({ length: rng.between(1, 4) }, () => randomTransaction(rng, storage, i % 3 === 0 ? 1 : 0.2));
       const batch = { number: ++process.batches, transactions };
       const outcome = await process.sender.commit(batch);
       assert.deepEqual(outcome, await process.memory.commit(batch), `batch ${i}`);
@@ -132,7 +145,8 @@ for (const format of [1, 4, 9])
       if (claim === undefined) storage.claim = null;
       else assert.equal(claim, PREFIX + storage.claim?.name, `batch ${i}`);
     }
-    for (const name of [...NAMES, ...INDEX_NAMES]) assert.deepEqual(await stored(name), storage.records.get(name) ?? null);
+    for (const name of [...NAMES, ...INSTANCE_NAMES, ...INDEX_NAMES])
+      assert.deepEqual(await stored(name), storage.records.get(name) ?? null);
     assert.equal((await stored(SETS.digest))?.toString("hex"), storage.digest.toString(16).padStart(32, "0"));
     assert.deepEqual(await client.zrange(Buffer.from(PREFIX + SETS.open, "latin1"), "0", "-1"), storage.open);
     assert.deepEqual(((await run(listNames, "[", "+", "1000")) as string[][]).flat().sort(), storage.state);
@@ -158,7 +172,7 @@ test("checking that a record is absent does not load its value", async (t) => {
 
 const [OLD, NEW] = ["old tag.....", "new tag....."];
 
-test("a check that repeats an earlier one of the batch is skipped only if that one held and the record was not written since", async (t) => {
+test("a check that repeats an earlier one of the batch shares its result, unless the record was written since", async (t) => {
   const { client, commit } = await startBoth(t);
   const name = "m:chain";
   const has = (tag: string) => ({ checks: [{ name, tag }] });
@@ -170,6 +184,77 @@ test("a check that repeats an earlier one of the batch is skipped only if that o
   assert.deepEqual((await commit(has(NEW), has(NEW), has(OLD))).failed, [[0], [0], []]);
   assert.deepEqual((await commit({ ...has(OLD), ...put(NEW) }, has(OLD), has(NEW))).failed, [[], [0], []]);
   assert.deepEqual((await commit(has(NEW), { drops: [name] }, has(NEW))).failed, [[], [], [0]]);
+});
+
+const putOf = (name: string, tag: string) => ({ name, bytes: Buffer.from(tag) });
+
+test("a batch that executes one instance and votes on the next takes nine commands", async (t) => {
+  const { client, commit } = await startBoth(t);
+  const present = (...names: string[]) => names.map((name) => ({ name, tag: OLD, heldBytes: 500 }));
+  const absent = (...names: string[]) => names.map((name) => ({ name, tag: null }));
+  await commit({ puts: ["m:chain", "m:progress", "i:1"].map((name) => putOf(name, OLD)) });
+  await client.config("RESETSTAT");
+  await commit(
+    {
+      checks: [...present("m:chain", "m:progress", "i:1"), ...absent("v:a")],
+      puts: [putOf("i:1", NEW), putOf("v:a", NEW)],
+      state: { adds: ["ka"], drops: [] },
+      appends: [Buffer.alloc(100)],
+    },
+    {
+      checks: [...present("m:chain", "m:progress"), ...absent("i:2", "x:b")],
+      puts: [putOf("i:2", NEW), putOf("x:b", NEW)],
+      open: { adds: ["2"], drops: [], upTo: [] },
+    },
+  );
+  // Few batches renew the expiry of the outcomes.
+  const stats = (await client.info("commandstats")).matchAll(/cmdstat_(?!evalsha|expire)(\w+):calls=(\d+)/g);
+  const calls = Object.fromEntries([...stats].map(([, name, count]) => [name, Number(count)]));
+  assert.deepEqual(calls, { hget: 1, mget: 1, exists: 1, mset: 1, zadd: 2, xadd: 1, incr: 1, hset: 1 });
+});
+
+test("of many independent transactions, exactly those with a stale check write nothing", async (t) => {
+  const { client, commit, storage } = await startBoth(t);
+  const names = Array.from({ length: 600 }, (_, i) => `${"xiv"[i % 3]}:${i}`);
+  await commit({ puts: names.map((name) => putOf(name, OLD)) });
+  const isStale = (i: number) => i % 7 === 0;
+  const { failed } = await commit(
+    ...names.map((name, i) => ({
+      checks: [{ name, tag: isStale(i) ? NEW : OLD, heldBytes: 300 }],
+      puts: [putOf(name, NEW + i)],
+      appends: [Buffer.from(name)],
+    })),
+  );
+  assert.deepEqual(
+    failed,
+    names.map((_, i) => (isStale(i) ? [0] : [])),
+  );
+  assert.deepEqual(
+    await client.mget(names.map(keyOf)),
+    names.map((_, i) => (isStale(i) ? OLD : NEW + i)),
+  );
+  assert.deepEqual(await changesOf(client), storage.changes);
+});
+
+test("writes of one record without checks take effect in the order of their transactions", async (t) => {
+  const { client, commit } = await startBoth(t);
+  await commit(
+    { drops: ["i:1"] },
+    { puts: ["i:1", "i:2", "i:3"].map((name) => putOf(name, OLD)) },
+    { puts: [putOf("i:2", NEW)], drops: ["i:3"] },
+  );
+  assert.deepEqual(await client.mget(["i:1", "i:2", "i:3"].map(keyOf)), [OLD, NEW, null]);
+});
+
+test("a full Redis refuses a batch with puts whole, and applies one that only deletes, with its digest", async (t) => {
+  const { client, commit } = await startBoth(t);
+  await commit({ puts: [putOf("v:a", OLD)] });
+  const stored = async () => [await client.mget(["v:a", "v:b"].map(keyOf)), (await client.getBuffer(keyOf(SETS.digest)))?.at(-1)];
+  await client.config("SET", "maxmemory", "1");
+  await assert.rejects(commit({ puts: [putOf("v:b", NEW)], appends: [Buffer.alloc(1)] }, { drops: ["v:a"] }), { code: "storageFull" });
+  assert.deepEqual([await stored(), await changesOf(client)], [[[OLD, null], 1], []]);
+  await commit({ drops: ["v:a"] });
+  assert.deepEqual(await stored(), [[null, null], 2]);
 });
 
 // The script passes 4,000 arguments to one command, and decodes 7,000 values or 256 KiB at once. Lua's stack has 8,000 slots.
@@ -209,7 +294,7 @@ test(`the kept changes are the newest ones, and their count and bytes are exact:
       Buffer.alloc(rng.chance(0.05) ? rng.pick([4_000, 9_000]) : rng.between(0, 99), i),
     );
     all.push(...appends);
-    await commit(...appends.map((bytes) => ({ appends: [bytes] })));
+    await commit(...appends.map((bytes) => ({ appends: [bytes], puts: rng.chance(0.5) ? [putOf("v:a", NEW)] : [] })));
     const kept = await changesOf(client);
     const bytes = kept.reduce((sum, entry) => sum + (entry?.length ?? 0), 0);
     assert.deepEqual(kept, all.slice(-kept.length));

@@ -1,14 +1,13 @@
 /**
- * The arguments and the reply of compare-and-write.lua. A batch is one flat list of values (values.ts): a header, and for each transaction
- * a header with the positions of its lists, and then these lists. Each list is already in the form in which a Redis command takes it.
+ * The arguments and the reply of compare-and-write.lua, which describes their layout. A batch is one flat list of values (values.ts). Each
+ * list within it is already in the form in which a Redis command takes it.
  */
 import { assert } from "../../../protocol/assert.ts";
-import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, transactionWrites, writesAnything } from "../backend.ts";
-import { recordName } from "../keys.ts";
+import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, writesAnything } from "../backend.ts";
 import type { Argument } from "./command.ts";
+import { type Check, type Group, groupsOf } from "./groups.ts";
 import { argumentsOf, createWriter, type Writer, writeBoolean, writeBytes, writeNumber, writeString } from "./values.ts";
 
-type Check = BatchTransaction["checks"][number];
 /** The checks of each transaction, as they were packed. The script reports positions in these lists. */
 export type CheckOrder = readonly (readonly Check[])[];
 export type PackOptions = {
@@ -19,22 +18,6 @@ export type PackOptions = {
   readonly argumentBytesMax: number;
 };
 
-/** The checks of a transaction, by how the script verifies them. They are packed in this order. */
-type CheckGroups = {
-  /** An earlier transaction of the batch has the same check, and none has written the record since. Skipped unless one has failed. */
-  readonly repeated: readonly Check[];
-  /** One GETRANGE each, which reads only the tag. */
-  readonly compared: readonly Check[];
-  /** Records of the conflict index, which are small. One MGET reads them all. */
-  readonly indexes: readonly Check[];
-  /** One EXISTS for all. */
-  readonly absent: readonly Check[];
-};
-
-const HEADER_VALUES = 21;
-const INDEX_PREFIX = recordName("index", "");
-/** With fewer records, MGET costs more than a GETRANGE for each. */
-const MGET_RECORDS_MIN = 4;
 const digest = new DataView(new ArrayBuffer(16));
 
 /** The arguments must be copied before the next call. */
@@ -46,17 +29,14 @@ export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: P
   writeBoolean(writer, wasSent);
   writeBoolean(writer, writesAnything(batch));
   writeBoolean(writer, transactions.some(changesState));
-  writeNumber(writer, transactions.length);
-  /** The tags that records have at this point of the batch, if all transactions so far are applied. */
-  const verified = new Map<string, string>();
-  const order: Check[][] = [];
-  for (const transaction of transactions) {
-    const groups = groupChecks(transaction, verified);
-    order.push(packTransaction(writer, transaction, groups, prefix));
-    if (order.length === transactions.length) break;
-    for (const { name, tag } of groups.compared) if (tag !== null) verified.set(name, tag);
-    for (const { name } of transaction.puts) verified.delete(name);
-    for (const name of transaction.drops) verified.delete(name);
+  const order: (readonly Check[])[] = [];
+  for (const group of groupsOf(transactions)) {
+    const checks = packGroup(writer, group, prefix);
+    const isAlone = group.transactions.length === 1;
+    for (const transaction of group.transactions) {
+      packTransaction(writer, transaction, isAlone ? null : positionsOf(transaction.checks, checks), prefix);
+      order.push(isAlone ? checks : transaction.checks);
+    }
   }
   return { args: argumentsOf(writer), order };
 }
@@ -65,83 +45,91 @@ function changesState({ appends, digestDelta }: BatchTransaction): boolean {
   return appends.length > 0 || digestDelta !== 0n;
 }
 
-function groupChecks({ checks, claims }: BatchTransaction, verified: ReadonlyMap<string, string>): CheckGroups {
-  // The record of the first failed check is claimed, so the order matters here.
-  if (claims) return { repeated: [], compared: checks, indexes: [], absent: [] };
-  const groups: Record<keyof CheckGroups, Check[]> = { repeated: [], compared: [], indexes: [], absent: [] };
-  for (const check of checks) {
-    if (check.tag === null) groups.absent.push(check);
-    else if (check.name.startsWith(INDEX_PREFIX)) groups.indexes.push(check);
-    else if (verified.get(check.name) === check.tag) groups.repeated.push(check);
-    else groups.compared.push(check);
-  }
-  if (groups.indexes.length > 0 && groups.indexes.length < MGET_RECORDS_MIN) groups.compared.push(...groups.indexes.splice(0));
-  return groups;
-}
-
-/** @returns the checks in their packed order */
-function packTransaction(writer: Writer, transaction: BatchTransaction, groups: CheckGroups, prefix: string): Check[] {
-  const { puts, drops, open, state, tombstones, appends } = transaction;
-  const { repeated, compared, indexes, absent } = groups;
-  const checks = repeated.concat(compared, indexes, absent);
-  const tags = checks.length - absent.length;
-  const lengths = [
-    repeated.length,
-    compared.length,
-    indexes.length,
-    absent.length,
-    tags,
-    2 * puts.length,
-    drops.length,
-    2 * open.adds.length,
-    open.drops.length,
-    2 * open.upTo.length,
-    2 * state.adds.length,
-    state.drops.length,
-    tombstones?.adds.length ?? 0,
-    tombstones?.drops.length ?? 0,
-    appends.length,
-  ];
-  packHeader(writer, transaction, lengths);
+/** Writes the checks and the puts of all its transactions. @returns the checks in their packed order */
+function packGroup(writer: Writer, { transactions, small, large, absent }: Group, prefix: string): Check[] {
+  const checks = small.concat(large, absent);
+  const tags = small.length + large.length;
+  let putCount = 0;
+  for (const { puts } of transactions) putCount += puts.length;
+  writeNumber(writer, transactions.length);
+  writeBoolean(writer, transactions[0]?.claims === true);
+  packEnds(writer, [small.length, large.length, absent.length, tags, 2 * putCount]);
   for (const { name } of checks) writeString(writer, name, prefix);
   for (let i = 0; i < tags; i++) writeString(writer, checks[i]?.tag ?? "");
-  for (const { name, bytes } of puts) {
-    writeString(writer, name, prefix);
-    writeBytes(writer, bytes);
+  for (const { puts } of transactions) {
+    for (const { name, bytes } of puts) {
+      writeString(writer, name, prefix);
+      writeBytes(writer, bytes);
+    }
   }
+  return checks;
+}
+
+/** A binary string, which costs Redis less to decode than a list. The script reads it only after a check has failed. */
+function positionsOf(own: readonly Check[], all: readonly Check[]): string {
+  return String.fromCharCode(...own.map((check) => all.findIndex(({ name }) => name === check.name)));
+}
+
+/** @param positions of its checks among those of its group; null if it is alone */
+function packTransaction(writer: Writer, transaction: BatchTransaction, positions: string | null, prefix: string): void {
+  const { puts, open, state, appends, digestDelta } = transaction;
+  const removals = removalLengths(transaction);
+  const removalValues = removals.reduce((sum, length) => sum + length, 0);
+  const deltaParts = digestDelta === 0n ? 0 : 4;
+  if (positions === null) writeBoolean(writer, false);
+  else writeString(writer, positions);
+  writeNumber(writer, 2 * puts.length);
+  const removalsLength = removalValues === 0 ? 0 : removals.length + removalValues;
+  packEnds(writer, [2 * open.adds.length, 2 * state.adds.length, removalsLength, appends.length, deltaParts]);
+  packAdds(writer, open.adds);
+  packAdds(writer, state.adds);
+  if (removalValues > 0) packRemovals(writer, transaction, prefix);
+  for (const entry of appends) writeBytes(writer, entry);
+  if (deltaParts === 0) return;
+  digest.setBigUint64(0, digestDelta >> 64n);
+  digest.setBigUint64(8, digestDelta);
+  for (let at = 0; at < 16; at += 4) writeNumber(writer, digest.getUint32(at));
+}
+
+function removalLengths({ drops, open, state, tombstones }: BatchTransaction): number[] {
+  return [
+    drops.length,
+    open.drops.length,
+    2 * open.upTo.length,
+    tombstones?.adds.length ?? 0,
+    tombstones?.drops.length ?? 0,
+    state.drops.length,
+  ];
+}
+
+function packRemovals(writer: Writer, transaction: BatchTransaction, prefix: string): void {
+  const { drops, open, state, tombstones } = transaction;
+  packEnds(writer, removalLengths(transaction));
   for (const name of drops) writeString(writer, name, prefix);
-  packMembership(writer, open);
+  for (const member of open.drops) writeString(writer, member);
   for (const { from, to } of open.upTo) {
     writeString(writer, from, "[");
     writeString(writer, to, "[");
   }
-  packMembership(writer, state);
   if (tombstones !== undefined) for (const member of tombstones.adds.concat(tombstones.drops)) writeString(writer, member);
-  for (const entry of appends) writeBytes(writer, entry);
-  return checks;
+  for (const member of state.drops) writeString(writer, member);
 }
 
-/** The position after each list, counted from 1; whether it writes and claims; and its change of the digest in four parts. */
-function packHeader(writer: Writer, transaction: BatchTransaction, lengths: readonly number[]): void {
-  let position = writer.count + HEADER_VALUES + 1;
+/** Writes the position after each of the lists that follow, counted from 1. */
+function packEnds(writer: Writer, lengths: readonly number[]): void {
+  let position = writer.count + lengths.length + 1;
   for (const length of lengths) {
     position += length;
     writeNumber(writer, position);
   }
-  writeBoolean(writer, transactionWrites(transaction));
-  writeBoolean(writer, transaction.claims);
-  digest.setBigUint64(0, transaction.digestDelta >> 64n);
-  digest.setBigUint64(8, transaction.digestDelta);
-  for (let at = 0; at < 16; at += 4) writeNumber(writer, digest.getUint32(at));
 }
 
-/** The arguments of ZADD, with the score 0 before each member, and those of ZREM. */
-function packMembership(writer: Writer, { adds, drops }: BatchTransaction["state"]): void {
-  for (const member of adds) {
+/** The arguments of ZADD, with the score 0 before each member. */
+function packAdds(writer: Writer, members: readonly string[]): void {
+  for (const member of members) {
     writeString(writer, "0");
     writeString(writer, member);
   }
-  for (const member of drops) writeString(writer, member);
 }
 
 /** Parses the script's reply, `COUNTER|FAILED;FAILED;..`, and maps its positions back to those in each transaction. */

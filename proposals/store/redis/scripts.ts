@@ -16,6 +16,8 @@ export type Scripts = Readonly<
 
 /** How long Redis remembers the outcomes of a process that has stopped writing. */
 const REMEMBERED_S = 24 * 60 * 60;
+/** A reader loads the newest change to find its position, unless the writer has stored that. It does for a change of this size or more. */
+const POSITION_STORED_BYTES = 4_096;
 /** What index-tombstones.lua stores in the keys that older builds need. */
 const FENCE = "format 9";
 
@@ -75,6 +77,7 @@ export function scriptsFor({
     ...streamKeys,
     CHANGES_MAX: changesMax,
     CHANGES_BYTES_MAX: changesBytesMax,
+    POSITION_STORED_BYTES,
     CLAIM_MS,
     REMEMBERED_S: `${REMEMBERED_S}`,
   });
