@@ -5,9 +5,11 @@
  *   --parts LIST        default all of these:
  *                         machine       writes and each read mode without delays, idle CPU time and memory
  *                         three, five   latency in that many regions
- *                         loss          the pause of writes when one of three regions is partitioned or killed. When it runs alone,
+ *                         loss          writes while one of three regions has a cut link or a slow disk, or is partitioned or killed.
+ *                                       The slow disk needs strace and the right to attach it. When this part runs alone,
  *                                       the defaults are --warmup-writes 5000 and --warmup-single 3000
  *   --only reads        only the reads under a write load, across regions. The defaults are then --pairs 3 and --warmup-writes 5000
+ *   --only tail         only the writes of 16 clients a region, with and without conflicts. The default is then --pairs 3
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
  *   --seconds N         of each run on one machine; 1.5 times as long across regions, and 2.5 times after a loss; default 2

@@ -18,12 +18,18 @@ export function cpuUseOf(root: number): CpuUse {
   let [ranMs, waitedMs] = [0, 0];
   for (const pid of tree) {
     for (const thread of namesIn(`/proc/${pid}/task`)) {
-      const [ran = 0, waited = 0] = textOf(`/proc/${pid}/task/${thread}/schedstat`).split(" ").map(Number);
-      ranMs += ran / 1e6;
-      waitedMs += waited / 1e6;
+      const use = threadUseOf(pid, Number(thread));
+      ranMs += use.ranMs;
+      waitedMs += use.waitedMs;
     }
   }
   return { ranMs, waitedMs };
+}
+
+/** The main thread has the id of its process. */
+export function threadUseOf(pid: number, thread: number): CpuUse {
+  const [ran = 0, waited = 0] = textOf(`/proc/${pid}/task/${thread}/schedstat`).split(" ").map(Number);
+  return { ranMs: ran / 1e6, waitedMs: waited / 1e6 };
 }
 
 function namesIn(folder: string): string[] {

@@ -4,13 +4,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { cpuSecondsOf, rssMiBOf } from "../../cli/bench/process-usage.ts";
 import type { Region } from "../../cli/dev/wan.ts";
+import { CommandError } from "../../cli/exit.ts";
 import type { Scope } from "../paired/run.ts";
+import { activityBetween } from "./activity.ts";
 import type { Cluster } from "./cluster.ts";
 import { startLineProcess } from "./line-process.ts";
 import type { Length, Load, LoadEvent, Measured } from "./load.ts";
-import type { Fault, Loss, LossLoad, LossTiming, Survivor } from "./loss.ts";
+import { type Fault, type Loss, type LossLoad, type LossTiming, peersOf, type Survivor, slowDisk } from "./loss.ts";
 import { startRelay } from "./relay.ts";
-import type { CandidateId, CpuMs } from "./results.ts";
+import type { CandidateId, CpuMs, Run } from "./results.ts";
+import { delaySyncs } from "./slow-disk.ts";
 import type { Workload } from "./workloads.ts";
 
 export type Candidate = {
@@ -18,15 +21,15 @@ export type Candidate = {
   readonly hasBoundedReads: boolean;
   /** Resumes the cluster for `act`, without delays. @param leader the member that leads, if the store has a leader */
   takeTurn(leader: number, act: () => Promise<void>): Promise<void>;
-  run(workload: Workload, length: Length): Promise<Measured & { readonly cpuMs: CpuMs | null }>;
+  run(workload: Workload, length: Length): Promise<Measured & Pick<Run, "cpuMs" | "activity">>;
   /** From now on the members reach each other through the relay. On one machine they do not, since it would add to the latency. */
   useRelay(): Promise<void>;
   /** Turns the delays on until the turn ends. */
   delay(regions: readonly Region[]): Promise<void>;
   /** The bytes that have passed the relay, once the cluster is idle. */
   peerBytes(): Promise<number>;
-  /** Loses a member under load. Resolves when it is back, and leads again if the store has a leader. */
-  lose(member: number, fault: Fault, timing: LossTiming): Promise<Loss>;
+  /** Injects a fault at a member under load. Resolves when it is repaired, and `leader` leads again if the store has a leader. */
+  lose(member: number, leader: number, fault: Fault, timing: LossTiming): Promise<Loss>;
   /** The CPU time of all members while this sends no request, in percent of a core. null if a process ended. */
   idleCpuPercent(seconds: number): Promise<number | null>;
   /** The resident memory of each server. */
@@ -61,6 +64,19 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
     // After Ctrl-C the cluster is shutting down, which a paused process cannot do.
     if (!scope.signal.aborted) cluster.signal("SIGSTOP");
   };
+  /** A partial fault ends after `afterMs`, because a store may never work around it. The others last until writes succeed again. */
+  async function inject(member: number, fault: Fault, { afterMs }: LossTiming): Promise<void> {
+    if (fault === "kill") return cluster.kill(member);
+    if (fault === "partition") return relay.partition(member);
+    if (fault === "cut link") {
+      await relay.cutLink(member, peersOf(member).next);
+      return sleep(afterMs).then(relay.heal);
+    }
+    const pid = cluster.diskPid(member);
+    if (pid === null) throw new CommandError(`member ${member + 1} of ${id} is down, so its disk cannot be slowed: repeat the run`);
+    const endDelay = await delaySyncs(scope, pid, slowDisk.syncMs);
+    return sleep(afterMs).then(endDelay);
+  }
   pause();
   return {
     id,
@@ -82,12 +98,14 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       const load = { store, endpoints, clients: clients(endpoints.length), operation, keysPerRequest, conflictShare, ...length };
       const pids = { ...cluster.pids(), generator: [generator.pid], relay: [relay.pid] };
       const readings: CpuMs[] = [];
+      const activityBefore = await cluster.activity();
       const measured = await generator.call({ ...load, readMode, readKeys, intervalMs, writersEach }, () =>
         readings.push(cpuBy((group) => 1_000 * (cpuSecondsOf(pids[group], []) ?? Number.NaN))),
       );
       const [before, after] = readings;
       const cpuMs = cpuBy((group) => Math.round((after?.[group] ?? Number.NaN) - (before?.[group] ?? Number.NaN)));
-      return { ...measured, cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs };
+      const activity = activityBetween(activityBefore, await cluster.activity());
+      return { ...measured, activity, cpuMs: Object.values(cpuMs).some(Number.isNaN) ? null : cpuMs };
     },
     async useRelay() {
       if (isRelayed) return;
@@ -100,8 +118,7 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       await untilIdle(cluster, idleTimeoutMs);
       return relay.bytes();
     },
-    async lose(member, fault, timing) {
-      const [inject, repair] = fault === "kill" ? [cluster.kill, cluster.restart] : [relay.partition, relay.heal];
+    async lose(member, leader, fault, timing) {
       const { store, endpoints } = cluster;
       const events = new EventEmitter();
       const lost = once(events, "loss");
@@ -110,11 +127,11 @@ export async function createCandidate(scope: Scope, plan: CandidatePlan): Promis
       const [survivors, cpuPercent] = await Promise.all([
         generators.loss.call({ store, endpoints, lost: member, ...timing }, (event) => events.emit(event)),
         busy,
-        busy.then(() => inject(member)),
+        busy.then(() => inject(member, fault, timing)),
       ]);
       scope.signal.throwIfAborted();
-      await repair(member);
-      await cluster.untilReady(member);
+      await (fault === "kill" ? cluster.restart(member) : relay.heal());
+      await cluster.untilReady(leader);
       await untilIdle(cluster, idleTimeoutMs);
       return { survivors, cpuPercent };
     },

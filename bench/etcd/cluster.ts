@@ -1,4 +1,5 @@
 /** What the comparison needs of a cluster of either store. */
+import type { Activity } from "./activity.ts";
 import type { Load } from "./load.ts";
 import type { RelayedMember } from "./relay.ts";
 
@@ -15,6 +16,10 @@ export type Cluster = {
   pids(): { readonly store: readonly number[]; readonly temporal: readonly number[] };
   /** The processes that serve clients. */
   serverPids(): readonly number[];
+  /** The process that syncs a member's data to disk. null while it is down. */
+  diskPid(member: number): number | null;
+  /** null for etcd, and while a server is down. */
+  activity(): Promise<Activity | null>;
   signal(signal: "SIGSTOP" | "SIGCONT"): void;
   /** Ends all processes of a member by SIGKILL. They stay down until `restart`, and are no incident. */
   kill(member: number): Promise<void>;

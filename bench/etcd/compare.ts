@@ -9,6 +9,7 @@ import { type Candidate, createCandidate } from "./candidate.ts";
 import { startEpoxy } from "./epoxy-cluster.ts";
 import { startEtcd } from "./etcd-cluster.ts";
 import { writeResults } from "./files.ts";
+import { type Fault, faults } from "./loss.ts";
 import { regionParts, regionsOf } from "./network.ts";
 import { measureLoss, measureMachine, measureRegions, type Sitting } from "./parts.ts";
 import {
@@ -25,6 +26,7 @@ import {
 import { measureRoundTrips } from "./relay.ts";
 import { type CandidateId, candidatesOf, nameOf, type Results } from "./results.ts";
 import type { Settings } from "./settings.ts";
+import { whyNoSlowDisk } from "./slow-disk.ts";
 
 type Programs = {
   readonly etcd: Etcd;
@@ -57,10 +59,11 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
     results.roundTrips.push(...(await withScope(signal, (scope) => measureRoundTrips(scope, programs.goTool, regionsOf[widest]))));
   if (has("machine") || has("three") || has("loss")) {
     await withScope(signal, async (scope) => {
+      const injected = has("loss") ? await possibleFaults(scope, base) : [];
       const sitting = { ...base, candidates: await startCandidates(scope, base, programs, 3) };
       if (has("machine")) await measureMachine(sitting);
       if (has("three")) await measureRegions(sitting, "three", has("machine"));
-      if (has("loss")) await measureLoss(sitting, has("machine") || has("three"));
+      if (has("loss")) await measureLoss(sitting, injected, has("machine") || has("three"));
     });
   }
   if (has("five")) {
@@ -71,6 +74,15 @@ export async function compare(settings: Settings, signal: AbortSignal): Promise<
   writeResults(settings.out, results);
   progress(`done; the raw figures are in ${settings.out}`);
   return results;
+}
+
+async function possibleFaults(scope: Scope, { results, progress }: Base): Promise<readonly Fault[]> {
+  const problem = await whyNoSlowDisk(scope);
+  if (problem === null) return faults;
+  const incident = `the slow disk is skipped: ${problem}`;
+  results.incidents.push(incident);
+  progress(incident);
+  return faults.filter((fault) => fault !== "slow disk");
 }
 
 function checkMachine(): void {

@@ -10,6 +10,7 @@ import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
 import { untilReady } from "../paired/ready.ts";
 import type { Scope } from "../paired/run.ts";
 import { describeRedis, signalAll } from "../stores/paused-cluster.ts";
+import { readActivity } from "./activity.ts";
 import type { Cluster, ClusterPlan } from "./cluster.ts";
 import type { Build } from "./programs.ts";
 
@@ -35,6 +36,7 @@ export async function startEpoxy(scope: Scope, build: Build, { members, port, on
   const endpoints = places.map((place) => apiUrl(place));
   const { format = 1, replicas } = await viewAt(first);
   const idOf = (place: DatacenterPlace) => replicas.find(({ name }) => name === place.name)?.id;
+  const serverPids = (): number[] => cluster.datacenters().flatMap((each) => each.pids().server);
   return {
     store: "epoxy",
     version: `Epoxy at ${build.commit} (cluster format ${format}, ${await describeRedis(redisUrl(first))})`,
@@ -43,7 +45,9 @@ export async function startEpoxy(scope: Scope, build: Build, { members, port, on
     peers: places.map((place) => ({ target: new URL(peerUrl(place)).host, header: `epoxy-from: ${idOf(place)}` })),
     resumeMs,
     pids: () => pidsOf(cluster),
-    serverPids: () => cluster.datacenters().flatMap((each) => each.pids().server),
+    serverPids,
+    diskPid: (member) => cluster.datacenters()[member]?.pids().store ?? null,
+    activity: () => readActivity(endpoints, serverPids()).catch(() => null),
     signal: (name) => signalAll(cluster, name),
     kill: (member) => cluster.killDatacenter(member + 1),
     restart: (member) => cluster.reviveDatacenter(member + 1),

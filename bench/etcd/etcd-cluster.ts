@@ -53,6 +53,8 @@ export async function startEtcd(scope: Scope, etcd: Etcd, goTool: string, plan: 
     resumeMs: 0,
     pids: () => ({ store: serverPids(), temporal: [] }),
     serverPids,
+    diskPid: (member) => processes[member]?.pid() ?? null,
+    activity: async () => null,
     signal(signal) {
       for (const each of processes) each.signal(signal);
     },

@@ -1,7 +1,7 @@
-/** Draws the write latency over time as an SVG while a region is lost: Epoxy beside etcd, for each fault. */
+/** Draws the write latency over time as an SVG, with a row for each fault: Epoxy beside etcd with the fault at its leader and at a follower. */
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
-import { type Fault, faults, type KeyClass, keyClasses, keyTitles, type LossTiming, longestPauseMs } from "./loss.ts";
+import { type Fault, faults, type KeyClass, keyClasses, type LossTiming, slowDisk, worstMs } from "./loss.ts";
 import { type LossRun, lossesOf, type Results } from "./results.ts";
 import { rectangle, round, style, text } from "./svg.ts";
 
@@ -9,12 +9,24 @@ type Panel = { readonly title: string; readonly runs: readonly LossRun[]; readon
 
 const width = 840;
 const margin = 20;
-const headerHeight = 86;
-const panel = { width: 410, height: 232 };
+const headerHeight = 106;
+const panel = { width: 270, height: 152 };
 /** The area of the curves within a panel. */
-const plot = { left: 34, top: 48, width: 350, height: 150 };
-const height = headerHeight + faults.length * panel.height + 22;
-const titles: Record<Fault, string> = { partition: "a region is partitioned", kill: "a region is killed" };
+const plot = { left: 34, top: 40, width: 224, height: 90 };
+/** The axis is logarithmic, so that it resolves both a round trip and an election. */
+const axis = { lowestMs: 50, highestMs: 10_000, ticksMs: [100, 1_000, 10_000] };
+const columns = [
+  { subject: "epoxy", name: "Epoxy" },
+  { subject: "etcd", name: "etcd, fault at the leader" },
+  { subject: "follower", name: "etcd, fault at a follower" },
+] as const;
+const titles: Record<Fault, string> = {
+  kill: "The region is killed",
+  partition: "The region is partitioned",
+  "slow disk": `Its disk takes ${slowDisk.syncMs} ms to sync`,
+  "cut link": "One of its two links is cut",
+};
+const legend: Record<KeyClass, string> = { fresh: "fresh keys", contended: "a shared key, which all three regions write" };
 const lineStyle = `
 .fresh, .contended, .grid, .loss { fill: none; stroke-linejoin: round } .right { text-anchor: end }
 .fresh { stroke: #0969da; stroke-width: 2.5 } .contended { stroke: #bc4c00; stroke-width: 2; stroke-dasharray: 5 3 }
@@ -25,17 +37,17 @@ const lineStyle = `
 
 /** @returns null if no loss was measured */
 export function lossChartOf(results: Results): string | null {
-  const panels = faults
-    .flatMap((fault, row) => [
-      { title: `Epoxy: ${titles[fault]}`, runs: lossesOf(results, fault, "epoxy"), column: 0, row },
-      { title: `etcd: ${titles[fault]}, with the leader`, runs: lossesOf(results, fault, "etcd"), column: 1, row },
-    ])
+  const rows = faults.filter((fault) => results.losses?.some((run) => run.fault === fault)).reverse();
+  const panels = rows
+    .flatMap((fault, row) =>
+      columns.map(({ subject, name }, column) => ({ title: `${titles[fault]} (${name})`, runs: lossesOf(results, fault, subject), column, row })),
+    )
     .filter(({ runs }) => runs.length > 0);
   const first = panels[0]?.runs[0];
   if (first === undefined) return null;
-  const highestMs = Math.max(1, ...panels.flatMap(({ runs }) => keyClasses.flatMap((keys) => curveMs(runs, keys))));
-  const title = "Latency of writes in the two surviving regions when the third is lost";
-  const description = panels.map((each) => `${each.title}. ${pausesOf(each.runs, keyTitles.contended)}.`).join(" ");
+  const height = headerHeight + rows.length * panel.height + 30;
+  const title = "Latency of writes in two healthy regions when the third has a fault";
+  const description = panels.map((each) => `${each.title}. ${captionOf(each.runs)}.`).join(" ");
   const method = [
     `The slowest write that began in each ${first.timing.bucketMs} ms, with its retries; median of the rounds.`,
     `etcd's election timeout is ${formatNumber(first.electionTimeoutMs)} ms.`,
@@ -50,10 +62,12 @@ export function lossChartOf(results: Results): string | null {
     text("left", margin, 47, method),
     ...keyClasses.flatMap((keys, index) => [
       `<path class="${keys}" d="M${margin + 130 * index} 66h26"/>`,
-      text("left", margin + 130 * index + 32, 70, keyTitles[keys]),
+      text("left", margin + 130 * index + 32, 70, legend[keys]),
     ]),
-    ...panels.flatMap((each) => drawPanel(each, first.timing, Math.ceil(highestMs / 1_000))),
-    text("", width / 2, height - 16, "when the write began, in seconds after the loss"),
+    ...columns.map(({ name }, column) => text("title", margin + column * panel.width + plot.left + plot.width / 2, headerHeight - 6, name)),
+    ...rows.map((fault, row) => text("left name", margin, headerHeight + row * panel.height + 16, titles[fault])),
+    ...panels.flatMap((each) => drawPanel(each, first.timing)),
+    text("", width / 2, height - 12, "When the write began, in seconds after the fault. Latency is on a logarithmic scale."),
     "</svg>\n",
   ].join("\n");
 }
@@ -64,15 +78,19 @@ function curveMs(runs: readonly LossRun[], keys: KeyClass): number[] {
   return (timelines[0]?.[0] ?? []).map((_, bucket) => median(timelines.map((both) => Math.max(...both.map((each) => each[bucket] ?? 0)))));
 }
 
-function pausesOf(runs: readonly LossRun[], contendedTitle: string): string {
-  const [fresh, contended] = keyClasses.map((keys) => formatNumber(median(runs.map((run) => longestPauseMs(run, keys))) / 1_000, 2));
-  return `Longest pause: ${fresh} s for fresh keys, ${contended} s for ${contendedTitle}`;
+function captionOf(runs: readonly LossRun[]): string {
+  const [fresh, shared] = keyClasses.map((keys) => formatNumber(median(runs.map((run) => worstMs(run, keys, "slowestMs"))) / 1_000, 2));
+  return `Slowest: ${fresh} s fresh, ${shared} s shared`;
 }
 
-function drawPanel({ title, runs, column, row }: Panel, { beforeMs, afterMs, bucketMs }: LossTiming, highestSeconds: number): string[] {
+function heightShare(ms: number): number {
+  return Math.min(1, Math.max(0, Math.log(ms / axis.lowestMs) / Math.log(axis.highestMs / axis.lowestMs)));
+}
+
+function drawPanel({ runs, column, row }: Panel, { beforeMs, afterMs, bucketMs }: LossTiming): string[] {
   const [left, top] = [margin + column * panel.width, headerHeight + row * panel.height];
   const xOf = (ms: number) => round(left + plot.left + (plot.width * (ms + beforeMs)) / (beforeMs + afterMs));
-  const yOf = (ms: number) => round(top + plot.top + plot.height * (1 - ms / (1_000 * highestSeconds)));
+  const yOf = (ms: number) => round(top + plot.top + plot.height * (1 - heightShare(ms)));
   const curves = keyClasses.map((keys) => {
     const points = curveMs(runs, keys).flatMap((ms, bucket) =>
       ms === 0 ? [] : [`${xOf((bucket + 0.5) * bucketMs - beforeMs)},${yOf(ms)}`],
@@ -80,13 +98,12 @@ function drawPanel({ title, runs, column, row }: Panel, { beforeMs, afterMs, buc
     return `<polyline class="${keys}" points="${points.join(" ")}"/>`;
   });
   return [
-    text("left name", left, top + 14, title),
-    text("left", left, top + 32, pausesOf(runs, "the others")),
-    ...ticksOf(highestSeconds).flatMap((seconds) => [
-      `<path class="grid" d="M${xOf(-beforeMs)} ${yOf(1_000 * seconds)}h${plot.width}"/>`,
-      text("right small", xOf(-beforeMs) - 6, yOf(1_000 * seconds) + 4, `${seconds} s`),
+    text("left small", left + plot.left, top + 33, captionOf(runs)),
+    ...axis.ticksMs.flatMap((ms) => [
+      `<path class="grid" d="M${xOf(-beforeMs)} ${yOf(ms)}h${plot.width}"/>`,
+      text("right small", xOf(-beforeMs) - 6, yOf(ms) + 4, `${ms / 1_000} s`),
     ]),
-    ...ticksOf(afterMs / 1_000).map((seconds) => text("small", xOf(1_000 * seconds), yOf(0) + 16, seconds === 0 ? "loss" : `${seconds}`)),
+    ...ticksOf(afterMs / 1_000).map((seconds) => text("small", xOf(1_000 * seconds), yOf(0) + 16, seconds === 0 ? "fault" : `${seconds}`)),
     `<path class="loss" d="M${xOf(0)} ${top + plot.top}v${plot.height + 4}"/>`,
     ...curves,
   ];

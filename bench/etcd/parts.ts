@@ -5,7 +5,7 @@ import { formatNumber } from "../paired/report.ts";
 import { inTurn } from "../paired/rounds.ts";
 import type { Candidate } from "./candidate.ts";
 import type { Length } from "./load.ts";
-import { faults, keyClasses, keyTitles, longestPauseMs, lossTimingOf } from "./loss.ts";
+import { type Fault, keyClasses, keyTitles, lossTimingOf, peersOf, worstMs } from "./loss.ts";
 import { electionTimeoutMs, leadersOfRound, limitMs, type RegionPart, regionsOf } from "./network.ts";
 import { nameOf, type Results, type Run, type Usage } from "./results.ts";
 import type { Settings } from "./settings.ts";
@@ -85,7 +85,8 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
   const { candidates, settings } = sitting;
   const regions: readonly Region[] = regionsOf[part];
   const seconds = regionsTimeFactor * settings.seconds;
-  const all: Workload[] = [...(settings.only === null ? Object.values(acrossRegions) : []), ...Object.values(underWrites)];
+  const subsets = { reads: Object.values(underWrites), tail: [acrossRegions.many, acrossRegions.conflicts] };
+  const all: Workload[] = settings.only === null ? [...Object.values(acrossRegions), ...subsets.reads] : subsets[settings.only];
   const workloadsOf = ({ hasBoundedReads }: Candidate) => all.filter(({ readMode }) => readMode !== "bounded" || hasBoundedReads);
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
@@ -111,11 +112,17 @@ export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm:
   }
 }
 
-/** The lost region moves on in each round, and etcd's leader is in it. @param isWarm whether an earlier part has run on the clusters */
-export async function measureLoss(sitting: Sitting, isWarm: boolean): Promise<void> {
+/**
+ * The lost region moves on in each round. etcd takes two turns, with its leader in that region and in another.
+ *
+ * @param isWarm whether an earlier part has run on the clusters
+ */
+export async function measureLoss(sitting: Sitting, faults: readonly Fault[], isWarm: boolean): Promise<void> {
   const { candidates, settings, results } = sitting;
   const regions = regionsOf.three;
-  const timing = lossTimingOf(settings.seconds);
+  const turns = candidates.flatMap((candidate) =>
+    (candidate.id === "etcd" ? [false, true] : [false]).map((isAtFollower) => ({ candidate, isAtFollower })),
+  );
   const rewarm = { count: Math.ceil(rewarmWritesPerSecond * settings.seconds) };
   for (const candidate of candidates) {
     await candidate.takeTurn(0, async () => {
@@ -126,18 +133,21 @@ export async function measureLoss(sitting: Sitting, isWarm: boolean): Promise<vo
   for (let round = 0; round < settings.pairs; round++) {
     const member = round % regions.length;
     const lost = regions[member] as Region;
-    for (const candidate of inTurn(candidates, round)) {
-      await candidate.takeTurn(member, async () => {
+    for (const { candidate, isAtFollower } of inTurn(turns, round)) {
+      const leader = isAtFollower ? peersOf(member).third : member;
+      const name = `${nameOf(results, candidate.id)}${isAtFollower ? " at a follower" : ""}`;
+      const turn = { candidate: candidate.id, round, lost, isAtFollower, electionTimeoutMs: electionTimeoutMs.three };
+      await candidate.takeTurn(leader, async () => {
         // The previous turn ended with a restart.
         sitting.record(await run(sitting, { part: "loss", candidate, round: "warm-up", leader: null }, beforeLoss, rewarm));
         await candidate.delay(regions);
         for (const fault of faults) {
-          const measured = await candidate.lose(member, fault, timing);
-          const loss = { candidate: candidate.id, round, fault, lost, timing, electionTimeoutMs: electionTimeoutMs.three, ...measured };
+          const timing = lossTimingOf(settings.seconds, fault);
+          const loss = { ...turn, fault, timing, ...(await candidate.lose(member, leader, fault, timing)) };
           results.losses = [...(results.losses ?? []), loss];
           sitting.save();
-          const pauses = keyClasses.map((keys) => `${formatNumber(longestPauseMs(loss, keys))} ms for ${keyTitles[keys]}`).join(", ");
-          sitting.progress(`loss, round ${round + 1}, ${nameOf(results, candidate.id)}, ${fault} of ${lost}: longest pause ${pauses}`);
+          const pauses = keyClasses.map((keys) => `${formatNumber(worstMs(loss, keys, "pauseMs"))} ms for ${keyTitles[keys]}`).join(", ");
+          sitting.progress(`loss, round ${round + 1}, ${name}, ${fault} in ${lost}: longest pause ${pauses}`);
         }
       });
     }

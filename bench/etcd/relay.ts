@@ -18,6 +18,8 @@ export type Relay = {
   setDelays(regions: readonly Region[] | null): Promise<void>;
   /** Stops forwarding between this member and the others, without closing a connection. */
   partition(member: number): Promise<void>;
+  /** The same between two members only. */
+  cutLink(member: number, peer: number): Promise<void>;
   heal(): Promise<void>;
   /** All bytes that it has forwarded. */
   bytes(): Promise<number>;
@@ -26,6 +28,7 @@ type Request = {
   readonly members?: readonly RelayedMember[];
   readonly oneWayMs?: readonly (readonly number[])[];
   readonly partition?: number;
+  readonly peer?: number;
   readonly heal?: true;
 };
 type State = { readonly ports: readonly number[]; readonly bytes: number };
@@ -43,6 +46,7 @@ export async function startRelay(scope: Scope, goTool: string, members: readonly
       await relay.call({ oneWayMs: delays ?? members.map(() => members.map(() => 0)) });
     },
     partition: async (member) => void (await relay.call({ partition: member })),
+    cutLink: async (member, peer) => void (await relay.call({ partition: member, peer })),
     heal: async () => void (await relay.call({ heal: true })),
     bytes: async () => (await relay.call({})).bytes,
   };

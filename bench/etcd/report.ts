@@ -2,6 +2,7 @@
 import { roundTripMs } from "../../cli/dev/wan.ts";
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
+import { totalOf } from "./activity.ts";
 import {
   bytesPerKey,
   cpuMsPerKey,
@@ -35,7 +36,7 @@ export function reportOf(results: Results): string {
     cpuTime(results),
     usage(results),
     cold(results),
-    ...regionParts.flatMap((part) => [regions(results, part), reads(results, part)]),
+    ...regionParts.flatMap((part) => [regions(results, part), activity(results, part), reads(results, part)]),
     ...lossSections(results),
     roundTrips(results),
     failures(results),
@@ -148,6 +149,20 @@ function regions(results: Results, part: RegionPart): string | null {
   return rows.length === 0 ? null : section(`${part === "three" ? "Three" : "Five"} regions`, text, head, [limits, ...rows], 2);
 }
 
+function activity(results: Results, part: RegionPart): string | null {
+  const rows = Object.values(acrossRegions).flatMap((workload) =>
+    buildsOf(results).flatMap((build) => {
+      const runs = runsOf(results, part, workload, build).flatMap((run) => run.activity ?? []);
+      const percents = (["ranMs", "waitedMs"] as const).map((name) => (100 * totalOf(runs, name)) / totalOf(runs, "elapsedMs"));
+      const counts = (["fastCommits", "slowCommits", "hedges", "recoveries"] as const).map((name) => totalOf(runs, name));
+      return runs.length === 0 ? [] : [[workload.title, nameOf(results, build), ...[...percents, ...counts].map((each) => number(each, 0))]];
+    }),
+  );
+  const head = ["workload", "store", "running, %", "in the run queue, %", "fast path", "slow path", "hedges", "recoveries"];
+  const text = "The shares of time are those of a server's main thread. The counts are instances, of all servers and rounds.";
+  return section(`Epoxy's servers in ${part} regions`, text, head, rows, 2);
+}
+
 function reads(results: Results, part: RegionPart): string | null {
   const all = regionsOf[part];
   const rows = Object.values(underWrites).flatMap((workload) =>
@@ -187,7 +202,7 @@ function failures(results: Results): string {
       formatNumber(failed),
     ]);
   const text = "A failed request was retried, and its latency includes all attempts.";
-  const none = results.losses === undefined ? "No request failed." : "No request failed, except while a region was lost.";
+  const none = results.losses === undefined ? "No request failed." : "No request failed, except during a fault.";
   const requests = section("Failed requests", text, ["run", "store", "first error", "failed"], rows, 3) ?? none;
   return [requests, ...results.incidents.map((incident) => `**Incident.** ${incident}`)].join("\n\n");
 }

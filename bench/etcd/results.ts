@@ -1,5 +1,6 @@
 /** The raw figures of a comparison, from which the tables and the chart are computed. */
 import type { Region } from "../../cli/dev/wan.ts";
+import type { Activity } from "./activity.ts";
 import type { Measured } from "./load.ts";
 import type { Fault, Loss, LossTiming } from "./loss.ts";
 import type { Part, WarmUpCounts, Workload } from "./workloads.ts";
@@ -18,6 +19,8 @@ export type Run = Measured & {
   readonly leader: Region | null;
   /** null if a process ended during the run. */
   readonly cpuMs: CpuMs | null;
+  /** Of the whole run with its ramp. null for etcd, and absent in older files. */
+  readonly activity?: Activity | null;
   /** What the members sent to each other. Only runs that count it have it. */
   readonly peerBytes?: number;
 };
@@ -26,10 +29,14 @@ export type LossRun = Loss & {
   readonly round: number;
   readonly fault: Fault;
   readonly lost: Region;
+  /** Whether etcd's leader was in another region. Absent in older files, where it never was. */
+  readonly isAtFollower?: boolean;
   readonly timing: LossTiming;
   /** etcd's, in the same round. */
   readonly electionTimeoutMs: number;
 };
+/** `etcd` has the fault at its leader, and `follower` is etcd with the fault at a follower. */
+export type LossSubject = CandidateId | "follower";
 /** `idleCpuPercent` is of one core, and null if a process ended meanwhile. `serverMiB` has each server after each turn. */
 export type Usage = { readonly candidate: CandidateId; readonly idleCpuPercent: number | null; readonly serverMiB: number[] };
 export type RoundTrip = { readonly from: Region; readonly to: Region; readonly measuredMs: number };
@@ -70,6 +77,6 @@ export function runsOf({ runs }: Results, part: Part, workload: Workload, candid
   );
 }
 
-export function lossesOf({ losses = [] }: Results, fault: Fault, candidate: CandidateId): LossRun[] {
-  return losses.filter((run) => run.fault === fault && run.candidate === candidate);
+export function lossesOf({ losses = [] }: Results, fault: Fault, subject: LossSubject): LossRun[] {
+  return losses.filter((run) => run.fault === fault && (run.isAtFollower === true ? "follower" : run.candidate) === subject);
 }

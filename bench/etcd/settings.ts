@@ -8,8 +8,8 @@ import { type Part, parts, type WarmUpCounts } from "./workloads.ts";
 
 export type Settings = {
   readonly parts: readonly Part[];
-  /** Not null if only the reads under a write load are measured. */
-  readonly only: "reads" | null;
+  /** Not null if only the reads under a write load, or only the writes of 16 clients a region, are measured. */
+  readonly only: "reads" | "tail" | null;
   readonly baseline: string | null;
   readonly pairs: number;
   readonly seconds: number;
@@ -41,7 +41,7 @@ export function settingsOf(options: Options): Settings {
   if (options.from !== undefined && other !== undefined) throw new UsageError(`--from measures nothing: leave out --${other}`);
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
   const only = onlyOf(options);
-  const defaults = only === null ? { parts, pairs: "5", writes: "100000" } : { parts: regionParts, pairs: "3", writes: "5000" };
+  const defaults = { ...(only === null ? { parts, pairs: "5" } : { parts: regionParts, pairs: "3" }), writes: only === "reads" ? "5000" : "100000" };
   const chosen = partsOf(options.parts ?? defaults.parts.join(","));
   // The load during a loss is light, so it does not need fully optimized code.
   const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "3000" } : { writes: defaults.writes, single: "20000" };
@@ -63,10 +63,10 @@ export function settingsOf(options: Options): Settings {
 
 function onlyOf({ only, parts = "", "warmup-single": single }: Options): Settings["only"] {
   if (only === undefined) return null;
-  if (only !== "reads") throw new UsageError(`--only takes reads, not ${JSON.stringify(only)}`);
-  if (parts.split(",").includes("machine")) throw new UsageError("--only reads measures across regions: leave machine out of --parts");
-  if (parts.split(",").includes("loss")) throw new UsageError("--only reads loses no region: leave loss out of --parts");
-  if (single !== undefined) throw new UsageError("--only reads has no single writers: leave out --warmup-single");
+  if (only !== "reads" && only !== "tail") throw new UsageError(`--only takes reads or tail, not ${JSON.stringify(only)}`);
+  if (parts.split(",").includes("machine")) throw new UsageError(`--only ${only} measures across regions: leave machine out of --parts`);
+  if (parts.split(",").includes("loss")) throw new UsageError(`--only ${only} loses no region: leave loss out of --parts`);
+  if (single !== undefined) throw new UsageError(`--only ${only} has no single writers: leave out --warmup-single`);
   return only;
 }
 

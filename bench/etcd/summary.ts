@@ -12,7 +12,7 @@ import {
   singleCpu,
   singleP50,
 } from "./figures.ts";
-import { type Fault, faults, type KeyClass, keyClasses, keyTitles, longestPauseMs, quorumMs } from "./loss.ts";
+import { type Fault, faults, type KeyClass, keyClasses, keyTitles, quorumMs, worstMs } from "./loss.ts";
 import { type RegionPart, regionParts } from "./network.ts";
 import { type CandidateId, lossesOf, type Results, runsOf } from "./results.ts";
 import { acrossRegions, onMachine, underWrites, type Workload } from "./workloads.ts";
@@ -26,6 +26,7 @@ export type SummaryRow = {
 };
 
 export const summaryRows: readonly SummaryRow[] = [
+  toLimit(acrossRegions.many, "p99Ms"),
   toLimit(acrossRegions.conflicts, "p99Ms"),
   toLimit(acrossRegions.single, "p50Ms"),
   toLimit(acrossRegions.many, "p50Ms"),
@@ -69,22 +70,22 @@ function boundedReads(part: RegionPart): SummaryRow[] {
 
 /** Each round counts with the survivor that has the higher figure. */
 function pauses(fault: Fault): SummaryRow[] {
-  const titleOf = (keys: KeyClass) => `a region is lost by a ${fault}: longest pause, ${keyTitles[keys]}`;
+  const titleOf = (keys: KeyClass) => `a ${fault} in one region: longest pause, ${keyTitles[keys]}`;
   return [
     {
       title: titleOf("fresh"),
-      reference: "the round trip to the new quorum",
-      ratios: (results, candidate) => lossesOf(results, fault, candidate).map((run) => longestPauseMs(run, "fresh") / quorumMs(run.lost)),
+      reference: "the round trip between the others",
+      ratios: (results, candidate) => lossesOf(results, fault, candidate).map((run) => worstMs(run, "fresh", "pauseMs") / quorumMs(run.lost)),
     },
     ...keyClasses.map(
       (keys): SummaryRow => ({
         title: titleOf(keys),
-        reference: "etcd",
+        reference: "etcd, at the leader",
         ratios: (results, candidate) =>
           lossesOf(results, fault, candidate).flatMap((run) =>
             lossesOf(results, fault, "etcd")
               .filter(({ round }) => round === run.round)
-              .map((etcd) => longestPauseMs(run, keys) / longestPauseMs(etcd, keys)),
+              .map((etcd) => worstMs(run, keys, "pauseMs") / worstMs(etcd, keys, "pauseMs")),
           ),
       }),
     ),

@@ -44,7 +44,9 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   assert.ok(output.includes(reportOf(results)), output);
   assert.match(results.versions.etcd ?? "", /^etcd 3\.6\./);
   // So short a run may use less than one tick of CPU time. It has no five regions.
-  const unmeasured = summaryRows.filter((row) => row.ratios(results, "epoxy").length === 0 && !/CPU|five regions/.test(row.title));
+  const hasSlowDisk = !results.incidents.some((text) => text.startsWith("the slow disk is skipped"));
+  const optional = hasSlowDisk ? /CPU|five regions/ : /CPU|five regions|slow disk/;
+  const unmeasured = summaryRows.filter((row) => row.ratios(results, "epoxy").length === 0 && !optional.test(row.title));
   assert.deepEqual(unmeasured, []);
   for (const candidate of ["etcd", "epoxy"]) {
     const runs = results.runs.filter((run) => run.candidate === candidate);
@@ -58,7 +60,8 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   assert.deepEqual(new Set(results.runs.map(({ leader }) => leader)), new Set([null, "CA", "VA", "EU"]));
   assert.ok((results.roundTrips.find(({ from, to }) => from === "CA" && to === "EU")?.measuredMs ?? 0) >= 141.2);
   for (const chart of ["results.svg", "results-loss.svg"]) assert.ok(existsSync(join(folder, chart)), chart);
-  assert.equal(results.losses?.length, 4);
+  assert.equal(results.losses?.length, hasSlowDisk ? 12 : 9);
+  assert.ok(results.runs.some(({ activity }) => (activity?.fastCommits ?? 0) > 0));
   assert.doesNotMatch(results.incidents.join(), /SIGKILL/);
   assert.deepEqual(
     results.usage?.map(({ serverMiB }) => serverMiB.filter((each) => each > 0).length),

@@ -40,6 +40,7 @@ type survivor struct {
 type outage struct {
 	PauseMs    int64   `json:"pauseMs"`
 	SlowestMs  int64   `json:"slowestMs"`
+	MedianMs   int64   `json:"medianMs"`
 	Retries    int     `json:"retries"`
 	TimelineMs []int64 `json:"timelineMs"`
 }
@@ -176,6 +177,7 @@ func writeOnce(c client, key string, timeout time.Duration) error {
 func outageOf(writes []write, l lossLoad) outage {
 	result := outage{TimelineMs: make([]int64, (l.BeforeMs+l.AfterMs+l.BucketMs-1)/l.BucketMs)}
 	var previous time.Duration
+	var duringFault []time.Duration
 	for _, each := range writes {
 		latencyMs := (each.ended - each.began).Milliseconds()
 		if each.ended > 0 {
@@ -183,12 +185,16 @@ func outageOf(writes []write, l lossLoad) outage {
 			result.SlowestMs = max(result.SlowestMs, latencyMs)
 			result.Retries += each.retries
 		}
+		if each.began >= 0 && each.began < milliseconds(l.AfterMs) {
+			duringFault = append(duringFault, each.ended-each.began)
+		}
 		previous = each.ended
 		sinceRamp := each.began + milliseconds(l.BeforeMs)
 		if bucket := int(sinceRamp / milliseconds(l.BucketMs)); sinceRamp >= 0 && bucket < len(result.TimelineMs) {
 			result.TimelineMs[bucket] = max(result.TimelineMs[bucket], latencyMs)
 		}
 	}
+	result.MedianMs = int64(summarize(duringFault).P50Ms)
 	return result
 }
 

@@ -15,7 +15,7 @@ func TestAPauseIsTheLongestGapThatEndsAfterTheLoss(t *testing.T) {
 		writes = append(writes, write{milliseconds(each[0]), milliseconds(each[1]), each[2]})
 	}
 	got := outageOf(writes, lossLoad{BucketMs: 100, BeforeMs: 100, AfterMs: 300})
-	if want := (outage{PauseMs: 300, SlowestMs: 400, Retries: 1, TimelineMs: []int64{10, 400, 130, 0}}); !reflect.DeepEqual(got, want) {
+	if want := (outage{PauseMs: 300, SlowestMs: 400, MedianMs: 130, Retries: 1, TimelineMs: []int64{10, 400, 130, 0}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -32,12 +32,20 @@ type relayRequest struct {
 	OneWayMs [][]float64
 	// Partition is the index of the member to cut off from the others.
 	Partition *int
-	Heal      bool
+	// Peer limits the partition to the link with this member.
+	Peer *int
+	Heal bool
 }
 
 type partition struct {
 	member int
+	peer   *int
 	healed chan struct{}
+}
+
+func (p *partition) separates(sender, receiver int) bool {
+	isEnd := func(member int) bool { return member == sender || member == receiver }
+	return isEnd(p.member) && (p.peer == nil || isEnd(*p.peer))
 }
 
 type relayState struct {
@@ -77,7 +85,7 @@ func (r *relay) handle(request relayRequest) (relayState, error) {
 		}
 	}
 	if request.Partition != nil {
-		r.partition.Store(&partition{*request.Partition, make(chan struct{})})
+		r.partition.Store(&partition{*request.Partition, request.Peer, make(chan struct{})})
 	}
 	return relayState{Ports: r.ports, Bytes: r.bytes.Load()}, nil
 }
@@ -103,7 +111,7 @@ func (r *relay) connect(inbound *net.TCPConn, receiver int) {
 	var recent []byte
 	// A partition holds bytes back until it heals, which is how TCP's retransmissions make packet loss look to both ends.
 	untilConnected := func() {
-		if p := r.partition.Load(); p != nil && (p.member == receiver || p.member == int(sender.Load())) {
+		if p := r.partition.Load(); p != nil && p.separates(int(sender.Load()), receiver) {
 			<-p.healed
 		}
 	}

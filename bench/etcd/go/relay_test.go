@@ -104,3 +104,14 @@ func TestAPartitionHoldsBytesBackWithoutAResetUntilItHeals(t *testing.T) {
 		}
 	}
 }
+
+func TestACutLinkSeparatesOnlyItsTwoEnds(t *testing.T) {
+	member, peer, r := 0, 2, new(relay)
+	_, err := r.handle(relayRequest{Partition: &member, Peer: &peer})
+	check(t, err)
+	for link, want := range map[[2]int]bool{{0, 2}: true, {2, 0}: true, {0, 1}: false, {1, 0}: false, {1, 2}: false, {2, 1}: false} {
+		if got := r.partition.Load().separates(link[0], link[1]); got != want {
+			t.Errorf("%v: got %v", link, got)
+		}
+	}
+}

@@ -95,17 +95,28 @@ describe("the report", () => {
     );
   });
 
-  test("has the pauses at each survivor of a loss, beside the round trip to its new quorum", () => {
+  test("has the figures of a fault at each survivor, and keeps etcd's leader and follower apart", () => {
+    const atFollower = { ...lossOf("etcd", 0, 60, 100), isAtFollower: true };
     assertHasRows(
-      resultsOf([], { losses: [lossOf("etcd", 0, 2_000, 2_000), lossOf("epoxy", 0, 282, 3_000)] }),
-      "| kill | Virginia | California | 141 | 1,000 | 141 | 1,010 | 151 |",
-      "| kill | Virginia | Ireland | 141 | 2,000 | 3,000 | 2,010 | 3,010 |",
-      "by a kill: longest pause, fresh keys | the round trip to the new quorum | 2.00 |",
-      "by a kill: longest pause, keys that the lost region was writing | etcd | 1.50 |",
-      "by a partition: longest pause, fresh keys | etcd | not measured |",
-      "its election timeout is 1,400 ms",
-      "etcd 30, Epoxy 30.",
+      resultsOf([], { losses: [lossOf("etcd", 0, 2_000, 2_000), atFollower, lossOf("epoxy", 0, 282, 3_000)] }),
+      "| fault | writes to | Epoxy | etcd, at the leader | etcd, at a follower |",
+      "| kill | the shared key | 3,000 | 2,000 | 100 |",
+      "| kill | the shared key | 3,010 | 2,010 | 110 |",
+      "| kill | the shared key | 300 | 200 | 10 |",
+      "| kill | Virginia | California | 141 | 141 | 1,000 | 30 | 151 | 1,010 | 40 |",
+      "| kill | Virginia | Ireland | 141 | 3,000 | 2,000 | 100 | 3,010 | 2,010 | 110 |",
+      "a kill in one region: longest pause, fresh keys | the round trip between the others | 2.00 |",
+      "a kill in one region: longest pause, the shared key | etcd, at the leader | 1.50 |",
+      "a slow disk in one region: longest pause, fresh keys | etcd, at the leader | not measured |",
+      "etcd's election timeout is 1,400 ms",
+      "Epoxy 30, etcd, at the leader 30,",
     );
+  });
+
+  test("sums the activity of Epoxy's servers over the rounds", () => {
+    const activity = { elapsedMs: 1_000, ranMs: 300, waitedMs: 200, fastCommits: 50, slowCommits: 4, hedges: 1, recoveries: 0 };
+    const runs = [0, 1].map((round) => ({ ...regionRunOf(null, "region-write-16", round, [70, 70, 80]), activity }));
+    assertHasRows(resultsOf(runs), "| writes, 16 clients a region | Epoxy | 30 | 20 | 100 | 8 | 2 | 0 |");
   });
 
   test("has each region, and the mean multiple of the limit, for each place of etcd's leader", () => {
@@ -159,8 +170,8 @@ describe("the chart", () => {
     assert.equal(panel.match(/class="limit"/g)?.length, 3);
   });
 
-  test("of a loss has the median round of the slower survivor, and describes the pauses", () => {
-    const chart = lossChartOf(resultsOf([], { losses: [400, 1_000, 1_600].map((ms, round) => lossOf("epoxy", round, ms, 2_000)) })) ?? "";
+  test("of a loss has the median round of the slower survivor, and describes the slowest writes", () => {
+    const chart = lossChartOf(resultsOf([], { losses: [400, 1_000, 1_600].map((ms, round) => lossOf("epoxy", round, ms, 10_000)) })) ?? "";
     const curves = [...chart.matchAll(/<polyline class="(\w+)" points="[\d.]+,([\d.]+)"/g)].map(
       ([, keys, y]) => [keys, Number(y)] as const,
     );
@@ -168,9 +179,9 @@ describe("the chart", () => {
       curves.map(([keys]) => keys),
       ["fresh", "contended"],
     );
-    // The axis ends at 2 s, and is 150 high.
-    assert.equal((curves[0]?.[1] ?? 0) - (curves[1]?.[1] ?? 0), 75);
-    assert.match(chart, /<desc>Epoxy: a region is killed. Longest pause: 1.00 s for fresh keys, 2.00 s for keys that/);
+    const [, oneSecond, tenSeconds] = [...chart.matchAll(/class="grid" d="M[\d.]+ ([\d.]+)/g)].map(([, y]) => Number(y));
+    assert.deepEqual(curves.map(([, y]) => y), [oneSecond, tenSeconds]);
+    assert.match(chart, /<desc>The region is killed \(Epoxy\). Slowest: 1.01 s fresh, 10.01 s shared/);
     assert.doesNotMatch(chart, /NaN|undefined/);
     assert.equal(lossChartOf(resultsOf([])), null);
   });
