@@ -44,8 +44,10 @@ for (const isFrozen of [false, true]) {
       assert.ok(first - startMs < 8_100 && last - startMs < 14_200, `failed after ${first - startMs} and ${last - startMs} ms`);
     assert.equal((await observer.pair("job/lock")).Session, session);
 
+    // A paused host would respond to the client's own health check as soon as it resumes.
+    Object.assign(hosts[2], { isListening: false, isPaused: false }).resetConnections();
     await sleep(10_000);
-    hosts[2].isPaused = false;
+    hosts[2].isListening = true;
     await sleep(1_500);
     const healedMs = nowMs();
     await gateway.put("job/next");
