@@ -77,7 +77,7 @@ test("68: transactions that only check a contended key share one instance, apart
 
 test("68: idempotency buckets do not split a batch", async (t) => {
   const { propose, race } = await contending(t);
-  for (let i = 0; i < 4; i++) await race("hot", set("hot", "v"), `request-${i}`);
+  for (const idempotencyKey of keysOf("request")) await race("hot", set("hot", "v"), idempotencyKey);
   assert.equal(await countInstances(keysOf("cold").map((key) => propose(set(key, "v"), key))), 1);
 });
 
