@@ -68,18 +68,12 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
         servedBy?.add(response.endpoint);
         return common.take(response);
       };
+      const routing = { needs: needsOf(read), hedge: read === "local" ? undefined : "read", canMultiplex: true } as const;
       const reservation = reserve();
       const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
       const parts = Array.from({ length: Math.ceil(keys.length / size) }, async (_, i) => {
         const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
-        const { entries } = await call(transports[read], {
-          ...common,
-          ...body,
-          take,
-          method: "POST",
-          needs: needsOf(read),
-          canMultiplex: true,
-        });
+        const { entries } = await call(transports[read], { ...common, ...body, ...routing, take, method: "POST" });
         reservation.add(entries, sizeOf(entries));
         return entries;
       });

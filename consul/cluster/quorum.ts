@@ -1,5 +1,6 @@
 /** A failure detector: whether any endpoint reaches a quorum (spec/CONSUL.md step 10a). */
 import { jsonBody } from "../../epoxy-client/src/commands.ts";
+import { pinnedTo } from "../../epoxy-client/src/endpoints.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import { jsonWith, mostInformative } from "../../epoxy-client/src/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport.ts";
@@ -46,7 +47,7 @@ export function createQuorum(transport: Transport): Quorum {
 
   async function probeEndpoint(url: string, timeoutMs: number): Promise<void> {
     try {
-      await call({ ...transport, endpoints: { ...endpoints, order: () => [url] } }, { ...PROBE, timeoutMs });
+      await call({ ...transport, endpoints: pinnedTo(endpoints, url) }, { ...PROBE, timeoutMs });
       confirm();
       // After a long partition, the client's own backoff would keep this endpoint demoted for many seconds.
       await endpoints.recheck(url);

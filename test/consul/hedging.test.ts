@@ -33,3 +33,10 @@ test("the late renewal of a session is hedged", async (t) => {
   assert.equal((await gateway.send("PUT", `/v1/session/renew/${session}`)).status, 200);
   assert.ok(nowMs() - startMs < 800);
 });
+
+test("the late linearizable read of a key is hedged", async (t) => {
+  const gateway = await (await consulCluster(t)).gatewayAt([1, 2]);
+  await gateway.put("k", "v");
+  gateway.before(/reads.*linearizable/, () => sleep(2_000));
+  assert.equal((await Promise.race([gateway.get("k?raw"), sleep(800)]))?.text, "v");
+});
