@@ -5,6 +5,7 @@ import { slowSeed } from "../support/seed.ts";
 import { bounds, walked } from "./bounds.ts";
 import { explore } from "./explorer.ts";
 import { linesOf, linesOfWalks } from "./report.ts";
+import { conflicting } from "./setup.ts";
 import { walk } from "./walks.ts";
 
 const STATES_OF_LARGE_BOUND = 40_000;
@@ -32,7 +33,6 @@ describe("no interleaving breaks an invariant", () => {
       "fast commit",
       "rule k",
       "rule l while recovering",
-      "rule l while validating",
       "rule l while waiting",
       "slow path",
       "validation",
@@ -52,4 +52,11 @@ describe("no random walk breaks an invariant", () => {
       assert.equal(result.violation, null, linesOfWalks(result).join("\n"));
     });
   }
+});
+
+test("walks with five voters reach rule k, and rule l at every stage of a recovery", () => {
+  const result = walk(conflicting(5, [2, 2], { votesFirst: true }), { seed: 1, walksMax: 300, secondsMax });
+  assert.equal(result.violation, null, linesOfWalks(result).join("\n"));
+  const rules = result.met.filter((each) => each.startsWith("rule "));
+  assert.deepEqual(rules, ["rule k", "rule l while recovering", "rule l while validating", "rule l while waiting"]);
 });
