@@ -44,5 +44,7 @@ export const walked: readonly Bound[] = [
   conflicting(7, [1, 1]),
   conflicting(3, [1, 1, 1]),
   conflicting(5, [1, 1, 1]),
-  ...[conflicting(3, [2, 2]), conflicting(5, [2, 2])].map((each): Bound => ({ ...each, name: `${each.name} after a relay`, votesFirst: true })),
+  ...[conflicting(3, [2, 2]), conflicting(5, [2, 2])].map(
+    (each): Bound => ({ ...each, name: `${each.name} after a relay`, votesFirst: true }),
+  ),
 ];

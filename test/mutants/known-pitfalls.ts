@@ -31,7 +31,7 @@ export const knownPitfalls: readonly Mutant[] = [
     "if (replies.size - 1 < thresholds.slow)",
     "T03",
   ),
-  mutant("recovery is never called", "proposals/recovery/sweep.ts", "    void recoverer.recover(id);", "", "T15"),
+  mutant("recovery is never called", "proposals/recovery/sweep.ts", "    void recoverer.recover(id, kind);", "", "T15"),
   mutant(
     "an undecided proposal restarts in another slot",
     "proposals/execution/outcome.ts",

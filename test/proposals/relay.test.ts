@@ -82,7 +82,9 @@ test("replicas agree although the owner's store has lost its vote", async (t) =>
   await cluster.process(1).kill();
 
   // 2 decides x before it learns y, which 3 has executed.
-  cluster.intercept(({ from, request }) => (from === 3 && request.kind !== "sync") || request.kind === "downloadInstances" ? "lost" : "deliver");
+  cluster.intercept(({ from, request }) =>
+    (from === 3 && request.kind !== "sync") || request.kind === "downloadInstances" ? "lost" : "deliver",
+  );
   cluster.heal();
   await cluster.replica(2).recover(id, 20_000);
   cluster.intercept(null);

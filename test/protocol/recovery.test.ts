@@ -55,17 +55,57 @@ describe("rules a to e, k and l", () => {
       replies: { 1: agreed, 3: accepted(1, payload(1)) },
       expected: value(),
     },
-    { name: "step 33, b: an accepted Nop takes precedence over a slow quorum of votes", n: 3, replies: { 1: agreed, 2: agreed, 3: accepted(1, "nop") }, expected: NOP },
-    { name: "step 33a, k: chooses D0 with a slow quorum of matching votes", n: 7, replies: { 2: agreed, 3: agreed, 4: agreed, 5: agreed }, expected: value() },
+    {
+      name: "step 33, b: an accepted Nop takes precedence over a slow quorum of votes",
+      n: 3,
+      replies: { 1: agreed, 2: agreed, 3: accepted(1, "nop") },
+      expected: NOP,
+    },
+    {
+      name: "step 33a, k: chooses D0 with a slow quorum of matching votes",
+      n: 7,
+      replies: { 2: agreed, 3: agreed, 4: agreed, 5: agreed },
+      expected: value(),
+    },
     { name: "step 33a, k: leaves out the deps of further votes", n: 3, replies: { 1: agreed, 2: agreed, 3: differs }, expected: value() },
-    { name: "step 33b, l: chooses the union if the owner is in the quorum", n: 5, replies: { 1: agreed, 2: differs, 3: reply({ ...agreed, deps: deps(z) }) }, expected: value(deps(y, z)) },
-    { name: "step 33b, l: chooses the union if too few votes match for a fast commit", n: 3, replies: { 2: differs, 3: differs }, expected: value(deps(y)) },
-    { name: "step 33b, l: validates first if a fast commit is possible", n: 3, replies: { 2: agreed, 3: differs }, expected: validate(1, value(deps(y))) },
+    {
+      name: "step 33b, l: chooses the union if the owner is in the quorum",
+      n: 5,
+      replies: { 1: agreed, 2: differs, 3: reply({ ...agreed, deps: deps(z) }) },
+      expected: value(deps(y, z)),
+    },
+    {
+      name: "step 33b, l: chooses the union if too few votes match for a fast commit",
+      n: 3,
+      replies: { 2: differs, 3: differs },
+      expected: value(deps(y)),
+    },
+    {
+      name: "step 33b, l: validates first if a fast commit is possible",
+      n: 3,
+      replies: { 2: agreed, 3: differs },
+      expected: validate(1, value(deps(y))),
+    },
     { name: "step 33b: the owner does not count without its reply", n: 3, replies: { 2: differs, 3: initial }, expected: NOP },
     { name: "step 33b: a record that only Validate has written is no vote", n: 3, replies: { 1: agreed, 2: validated }, expected: NOP },
-    { name: "step 33b: votes for two payloads are no quorum", n: 3, replies: { 1: reply({ ...agreed, initPayload: payload(2) }), 2: agreed }, expected: NOP },
-    { name: "step 33b: votes with two sets of initial deps are no quorum", n: 3, replies: { 1: reply({ ...differs, initDeps: deps(y) }), 2: agreed }, expected: NOP },
-    { name: "step 34, c: chooses Nop with too few votes if the owner is in the quorum", n: 5, replies: { 1: agreed, 2: agreed, 3: initial }, expected: NOP },
+    {
+      name: "step 33b: votes for two payloads are no quorum",
+      n: 3,
+      replies: { 1: reply({ ...agreed, initPayload: payload(2) }), 2: agreed },
+      expected: NOP,
+    },
+    {
+      name: "step 33b: votes with two sets of initial deps are no quorum",
+      n: 3,
+      replies: { 1: reply({ ...differs, initDeps: deps(y) }), 2: agreed },
+      expected: NOP,
+    },
+    {
+      name: "step 34, c: chooses Nop with too few votes if the owner is in the quorum",
+      n: 5,
+      replies: { 1: agreed, 2: agreed, 3: initial },
+      expected: NOP,
+    },
     {
       name: "step 35, d: validates with |Q|-e matching votes among three voters",
       n: 3,
@@ -220,8 +260,16 @@ describe("rules j1 to j4", () => {
   const floor = record({ phase: "committed", value: payload(2), deps: { floor: [[replicaId(1), 1 as never]], explicit: [] } });
   const cases: readonly { name: string; actual: object; expected: object }[] = [
     { name: "waits while nothing is known about the conflicts", actual: send([null, record({})]), expected: wait },
-    { name: "step 46, j1: chooses the fallback once a conflict commits without the dependency", actual: send([record({}), without]), expected: fallback },
-    { name: "step 46, j1: chooses the fallback even if another conflict has the dependency", actual: send([within, without]), expected: fallback },
+    {
+      name: "step 46, j1: chooses the fallback once a conflict commits without the dependency",
+      actual: send([record({}), without]),
+      expected: fallback,
+    },
+    {
+      name: "step 46, j1: chooses the fallback even if another conflict has the dependency",
+      actual: send([within, without]),
+      expected: fallback,
+    },
     {
       name: "step 47, j2: chooses the value once each conflict commits as Nop or with the dependency",
       actual: send([nop, within]),
@@ -250,7 +298,11 @@ describe("rules j1 to j4", () => {
       actual: send([record({})], { 1: accepted(5, "nop"), 2: reply({ ...agreed, phase: "committed" }) }),
       expected: value(),
     },
-    { name: "step 49, j4: chooses the fallback after a late reply from the owner", actual: send([record({})], { 1: agreed }), expected: fallback },
+    {
+      name: "step 49, j4: chooses the fallback after a late reply from the owner",
+      actual: send([record({})], { 1: agreed }),
+      expected: fallback,
+    },
     { name: "step 49, j4: keeps waiting after a late reply without a vote", actual: send([record({})], { 2: initial }), expected: wait },
     {
       name: "step 49, j4: a reply from a member of Q does not count as late",
