@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { copyMemoryDisk } from "../support/storage-copy.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, formed, type MemoryCluster, set } from "../support/virtual-cluster.ts";
+import { codeOf, formed, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 /** Datacenter 1 writes `k`. Its PreAccept reaches only 2, whose reply is lost. `relayedTo` collects the receivers of relays. */
 async function stalledWrite(cluster: MemoryCluster, value: string) {
@@ -86,7 +86,7 @@ test("replicas agree although the owner's store has lost its vote", async (t) =>
     (from === 3 && request.kind !== "sync") || request.kind === "downloadInstances" ? "lost" : "deliver",
   );
   cluster.heal();
-  await cluster.replica(2).recover(id, 20_000);
+  await until("2 has recovered x", async () => (await cluster.replica(2).instance(id))?.phase === "committed");
   cluster.intercept(null);
   await virtualClock.sleep(3_000);
   assert.equal(await cluster.read(2, "k"), await cluster.read(3, "k"));
