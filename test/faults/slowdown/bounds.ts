@@ -18,6 +18,8 @@ const ALL_SLOW_RECOVERED_SHARE = 0.05;
 const STILL_SERVING = ["none", "cut-link", "loss", "store-100", "store-500", "restart", ...ALL_SLOW];
 
 const CLIENT_BOUNDS_MS: Readonly<Record<string, number>> = { "put fresh": 800, put: 800, get: 800, lock: 1_200, "other lock": 1_200 };
+/** Without Virginia, R is twice as long, and a hedged write may wait several R for the recovery of its own first attempt. */
+const CLIENT_FACTOR_WITHOUT_VA = 1.5;
 const CLIENT_BOUNDED_FAULTS = ["none", "crash", "freeze", "partition", "store-hangs"];
 /** The rows that also run through the client. No call may fail in them, and no lease may be lost. */
 export const CLIENT_FAULTS = [...CLIENT_BOUNDED_FAULTS, "cut-link", "store-500", "restart"];
@@ -41,7 +43,8 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
   for (const [column, { worstMs, worstR, medianR, failed }] of columns) {
     if (mustSucceed(cell, column)) check(`failed or unfinished ${column}`, failed, 0);
     const clientMs = CLIENT_BOUNDS_MS[column];
-    if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault)) check(`worst ${column}`, worstMs, clientMs, " ms");
+    if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault))
+      check(`worst ${column}`, worstMs, clientMs * (cell.bad === "VA" ? CLIENT_FACTOR_WITHOUT_VA : 1), " ms");
     if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
     check(`worst ${column}`, worstR, hasThree && TIGHT_FAULTS.includes(fault) ? TIGHT_WORST_R : WORST_R, " R");
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault)) check("median write", medianR, MEDIAN_WRITE_R, " R");
