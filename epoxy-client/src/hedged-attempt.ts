@@ -1,10 +1,9 @@
 /** Races a late attempt against a copy at another endpoint (spec/CLIENT.md steps 5 to 7). */
 import type { RequestError } from "./errors.ts";
-import { type HedgeKind, hedgeDelayMs, hedgeTargets } from "./hedging.ts";
-import { isVerdict, type Outcome } from "./outcome.ts";
+import { type HedgeContext, hedgeDelayMs, hedgeTargets } from "./hedging.ts";
+import { type HedgeKind, isVerdict, type Outcome } from "./outcome.ts";
 import { type Cancellation, cancel, createCancellation } from "./pending.ts";
 import type { AttemptTarget } from "./retry-order.ts";
-import type { Transport } from "./transport.ts";
 
 /** Resolves with null if the request was not sent. */
 type Send<T> = (target: AttemptTarget, cancellation: Cancellation) => Promise<Outcome<T> | null>;
@@ -18,7 +17,7 @@ export type Raced<T> = {
 /** With less time left, a hedge would only time out. */
 const leftMsMin = 100;
 
-export function hedgedAttempt<T>(transport: Transport, kind: HedgeKind, first: AttemptTarget, send: Send<T>): Promise<Raced<T>> {
+export function hedgedAttempt<T>(transport: HedgeContext, kind: HedgeKind, first: AttemptTarget, send: Send<T>): Promise<Raced<T>> {
   const { runtime, hedging, endpoints, closed } = transport;
   const startMs = runtime.nowMs();
   return new Promise((resolve, reject) => {

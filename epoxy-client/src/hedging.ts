@@ -1,11 +1,19 @@
 /** Decides which requests are hedged, when, and where to (spec/CLIENT.md steps 1 to 4). */
 import { kindOf } from "./bytes.ts";
-import type { Call } from "./outcome.ts";
-import type { Transport } from "./transport.ts";
+import type { OwnCluster } from "./cluster-id.ts";
+import type { Endpoints } from "./endpoints.ts";
+import type { Call, HedgeKind } from "./outcome.ts";
+import type { Runtime } from "./runtime.ts";
 
 export type HedgeMode = "reads" | "all" | "off";
-/** Each kind of request has its own latency estimate. */
-export type HedgeKind = "read" | "list" | "renewal" | "bounded" | "write";
+/** What hedging needs of a transport. */
+export type HedgeContext = {
+  readonly hedging: Hedging;
+  readonly endpoints: Endpoints;
+  readonly cluster: OwnCluster;
+  readonly runtime: Runtime;
+  readonly closed: AbortSignal;
+};
 
 export type Hedging = {
   readonly mode: HedgeMode;
@@ -48,7 +56,7 @@ export function hedgeModeOf(given: unknown): HedgeMode {
 }
 
 /** null: the call is not hedged. */
-export function hedgeKindOf<T>({ hedging: { mode }, cluster }: Transport, what: Call<T>): HedgeKind | null {
+export function hedgeKindOf<T>({ hedging: { mode }, cluster }: HedgeContext, what: Call<T>): HedgeKind | null {
   const { hedge } = what;
   if (mode === "off" || hedge === undefined || what.maxAttempts !== undefined) return null;
   if (mode !== "all" && (hedge === "write" || hedge === "bounded")) return null;
@@ -58,7 +66,7 @@ export function hedgeKindOf<T>({ hedging: { mode }, cluster }: Transport, what: 
 }
 
 /** The endpoints that may get the hedge of a request to `url`, the best one first. */
-export function hedgeTargets({ endpoints, hedging }: Transport, url: string): string[] {
+export function hedgeTargets({ endpoints, hedging }: HedgeContext, url: string): string[] {
   return endpoints.order().filter((other) => other !== url && endpoints.isReady(other) && !hedging.isShedding(other));
 }
 

@@ -2,12 +2,14 @@
 import type { ErrorCode } from "../../protocol/errors.ts";
 import { textOf } from "./bytes.ts";
 import { type Failure, NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
-import type { HedgeKind } from "./hedging.ts";
 import type { Received, Request } from "./http.ts";
 import type { NoResponse } from "./pending.ts";
 import { retryAfterMs } from "./retry-after.ts";
 
 export type EndpointResponse = Received & { readonly endpoint: string };
+
+/** Each kind of hedged request has its own latency estimate. */
+export type HedgeKind = "read" | "list" | "renewal" | "bounded" | "write";
 
 export type Call<T> = {
   readonly method: Request["method"];
