@@ -1,15 +1,14 @@
 /** Enough fixed seeds of the whole-stack campaign to reach every kind of outcome. `npm run faults -- stack` runs more. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { recoveryCounts } from "../../sim/coverage.ts";
 import { runMemorySeed } from "../faults/stack/sim/memory.ts";
 import { runStackSeed } from "../faults/stack/sim/run.ts";
 import { createTally } from "../faults/stack/tally.ts";
 
 test("the real client, routes and replicas keep their promises under faults", async () => {
   const tally = createTally();
-  for (let seed = 1; seed <= 8; seed++)
-    assert.equal((await runStackSeed(seed, tally.count)).violation, null, `npm run faults -- stack --seeds 1 --from ${seed} --trace`);
-  for (const what of [
+  const outcomes = [
     "history: ok",
     "burst: fail",
     "burst: info",
@@ -39,8 +38,21 @@ test("the real client, routes and replicas keep their promises under faults", as
     "consul write after a session's expiry",
     "consul: tombstone purged",
     "consul: restore checked",
-  ])
-    assert.ok(tally.of(what) > 0, `no run had "${what}"`);
+    "fault: one-way partition",
+    "fault: hanging store",
+    "hedge: recovery",
+    "hedge: fetch",
+    "rule: k",
+    "rule: l",
+  ];
+  const missing = () => outcomes.filter((what) => tally.of(what) === 0);
+  // A change of timing changes which seed reaches a rare outcome.
+  for (let seed = 1; seed <= 8 || (seed <= 20 && missing().length > 0); seed++) {
+    const { violation, coverage } = await runStackSeed(seed, tally.count);
+    assert.equal(violation, null, `npm run faults -- stack --seeds 1 --from ${seed} --trace`);
+    for (const [name, times] of recoveryCounts(coverage.counts())) tally.count(name, times);
+  }
+  assert.deepEqual(missing(), [], "no run had these outcomes");
 });
 
 test("a seed of the whole stack is the same run each time", async () => {

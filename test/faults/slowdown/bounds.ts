@@ -1,6 +1,5 @@
 /** What each cell must keep to. R is the round trip from a request's region to its nearest quorum without the bad region. */
-import type { Result } from "./run.ts";
-import type { Cell } from "./scene.ts";
+import type { Cell, Result } from "./scene.ts";
 
 /** The worst request at a healthy region, with three regions and one of `TIGHT_FAULTS`, and in all other cells. */
 const TIGHT_WORST_R = 8;

@@ -16,8 +16,8 @@ import { readOptions } from "../../../scripts/options.mjs";
 import { addCounts } from "../../../sim/coverage.ts";
 import { CLIENT_FAULTS, exceededBounds } from "./bounds.ts";
 import { FAULTS } from "./faults.ts";
-import { type Result, runCell, worstOf } from "./run.ts";
-import type { Cell } from "./scene.ts";
+import { runCell, worstOf } from "./run.ts";
+import type { Cell, Result } from "./scene.ts";
 
 const REGIONS = ["CA", "VA", "EU", "OR", "JP"];
 const REPLICA_COLUMNS = ["write", "read", "list", "bounded", "other", "fresh", "watch", "renew", "own", "own fresh"];

@@ -6,11 +6,7 @@ import type { Servers } from "../stack/sim/servers.ts";
 import { mustSucceed } from "./bounds.ts";
 import { FAULTS } from "./faults.ts";
 import { startLoad, TIMEOUT_MS } from "./load.ts";
-import { type Cell, formScene, type Request, type Scene } from "./scene.ts";
-
-/** The median is that of the slowest region, over the second half of the fault. The latencies are those of successful requests. */
-export type Figures = Readonly<Record<"worstMs" | "worstR" | "medianMs" | "medianR" | "failed", number>>;
-export type Result = { readonly cell: Cell; readonly columns: ReadonlyMap<string, Figures>; readonly counts: ReadonlyMap<string, number> };
+import { type Cell, type Figures, formScene, type Request, type Result, type Scene } from "./scene.ts";
 
 /** The replicas measure their round trips before the load starts. */
 const IDLE_MS = 1_500;

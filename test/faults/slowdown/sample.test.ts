@@ -6,6 +6,7 @@ import { runCell } from "./run.ts";
 import type { Cell } from "./scene.ts";
 
 const USUAL = { regions: ["CA", "VA", "EU"], bad: "EU", servers: 1, seed: 1, seconds: 3 };
+const FIVE = [...USUAL.regions, "OR", "JP"];
 const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "none" },
   { ...USUAL, fault: "crash", bad: "CA" },
@@ -14,7 +15,8 @@ const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "store-hangs", bad: "VA" },
   { ...USUAL, fault: "no-outbound" },
   { ...USUAL, fault: "partition", servers: 2 },
-  { ...USUAL, fault: "crash", bad: "VA", regions: [...USUAL.regions, "OR", "JP"], seconds: 2 },
+  { ...USUAL, fault: "none", regions: FIVE, seconds: 1 },
+  { ...USUAL, fault: "crash", bad: "VA", regions: FIVE, seconds: 2 },
   { ...USUAL, fault: "freeze", throughClient: true },
   { ...USUAL, fault: "partition", throughClient: true },
 ];

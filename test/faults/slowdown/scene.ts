@@ -32,6 +32,10 @@ export type Request = {
   isOk: boolean;
 };
 
+/** The median is that of the slowest region, over the second half of the fault. The latencies are those of successful requests. */
+export type Figures = Readonly<Record<"worstMs" | "worstR" | "medianMs" | "medianR" | "failed", number>>;
+export type Result = { readonly cell: Cell; readonly columns: ReadonlyMap<string, Figures>; readonly counts: ReadonlyMap<string, number> };
+
 export type Scene = {
   readonly world: World;
   readonly cell: Cell;
