@@ -57,6 +57,10 @@ export class EpoxyError extends Error {
   }
 }
 
+export function isStorageFull(error: unknown): boolean {
+  return error instanceof EpoxyError && error.code === "storageFull";
+}
+
 /** A message or record that does not match its schema. Decoders throw no other error. */
 export class MalformedError extends Error {
   override readonly name = "MalformedError";

@@ -6,13 +6,12 @@
  * Attempts are sent in the order in which their steps ran, since each may have read the writes of earlier ones. An attempt is handed to the
  * backend at most once, and only in the session in which it was made. Resolving a lost reply is up to the backend.
  */
-import { EpoxyError } from "../../protocol/errors.ts";
+import { EpoxyError, isStorageFull } from "../../protocol/errors.ts";
 import type { RecordKind } from "../../protocol/types.ts";
 import type { Attempt } from "./attempt.ts";
 import { type Backend, type BatchOutcome, type BatchTransaction, transactionWrites } from "./backend.ts";
 import { type Cache, type CacheEntry, GUESSED_ABSENT } from "./cache.ts";
 import type { Touched } from "./derive.ts";
-import { isStorageFull } from "./reserve.ts";
 
 const QUEUE_MAX = 50_000;
 const BATCH_TRANSACTIONS_MAX = 128;

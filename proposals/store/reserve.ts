@@ -59,7 +59,3 @@ export function assertRoom(room: Room, { open, state, appends }: BatchTransactio
 export function storageFull(options?: ErrorOptions): EpoxyError {
   return new EpoxyError("storageFull", `Redis has reached its maxmemory: ${FULL_REMEDY}`, {}, options);
 }
-
-export function isStorageFull(error: unknown): boolean {
-  return error instanceof EpoxyError && error.code === "storageFull";
-}

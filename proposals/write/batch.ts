@@ -3,7 +3,7 @@
  * requests queue for the next. A single request waits for no other, and the more requests there are, the less each one costs.
  */
 
-import { EpoxyError } from "../../protocol/errors.ts";
+import { isStorageFull } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
 import type { Command, InstanceId } from "../../protocol/types.ts";
 import { entryWeight } from "../../protocol/wire/weight.ts";
@@ -79,7 +79,7 @@ export function createWriteBatcher(parts: Dependencies): WriteBatcher {
       for (const other of submitted.others) void sendBatch(among(other), "keep");
     } catch (error) {
       // A full store refuses a batch for its requests of the lowest priority, and may have room for the others.
-      const others = error instanceof EpoxyError && error.code === "storageFull" ? aboveLowestPriority(batch) : [];
+      const others = isStorageFull(error) ? aboveLowestPriority(batch) : [];
       for (const queued of batch) if (!others.includes(queued)) queued.reject(error);
       if (others.length > 0) await sendBatch(others, contended);
     }

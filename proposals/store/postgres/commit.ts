@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { assert } from "../../../protocol/assert.ts";
-import { EpoxyError } from "../../../protocol/errors.ts";
+import { EpoxyError, isStorageFull } from "../../../protocol/errors.ts";
 import { StoreInDoubt } from "../../ports.ts";
 import { type Batch, type BatchOutcome, type BatchTransaction, writesAnything } from "../backend.ts";
 import { TAG_BYTES } from "../record-codec.ts";
@@ -51,7 +51,7 @@ export function createBatchWriter(link: Link, options: WriterOptions): BatchWrit
       isFull &&= !batch.transactions.some(({ puts }, at) => puts.length > 0 && !failures.has(at));
       return { counter, failed: batch.transactions.map((_, at) => failures.get(at) ?? []) };
     } catch (error) {
-      isFull ||= error instanceof EpoxyError && error.code === "storageFull";
+      isFull ||= isStorageFull(error);
       throw error;
     }
   };
