@@ -1,4 +1,4 @@
-/** The part of `defaultLimits` for the recovery of undecided instances. */
+/** The limits of recovery and hedging, which limits.ts includes in its defaults. */
 export const recoveryLimits = {
   /** The shortest time that the sweep leaves an undecided instance to its owner. */
   recoverAfterMs: 300,

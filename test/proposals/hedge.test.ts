@@ -100,11 +100,11 @@ test("74a: a list does not wait for the sweep if a failed recovery has left a pr
 test("72: contended writes without a fault cause no hedge, also with a distant voter", async (t) => {
   const { cluster, faults, count } = await observed(t, { datacenters: 5 });
   faults.push(({ from, to }) => (from === 5 || to === 5 ? 200 : 20));
-  await sleep(6_000);
+  await sleep(8_000);
   const writer = async (id) => {
     for (let i = 0; i < 4; i++) await cluster.propose(id, set("k", "v"));
   };
-  await Promise.all([1, 2, 5].map(writer));
+  await Promise.all([...[1, 3, 5].map(writer), sleep(300).then(() => cluster.read(2, "k"))]);
   assert.deepEqual([count(FETCHES), count(RECOVERIES)], [0, 0]);
 });
 
@@ -140,12 +140,17 @@ test("72: an owner fetches its own instance if the Commit of a hedge does not re
 });
 
 test("74: two servers of a datacenter take one ballot between them", async (t) => {
-  const { cluster, sent, stall } = await observed(t);
-  const second = await cluster.start(2);
+  let writeMs = 0;
+  const store = (real) => ({ ...real, transact: (...given) => sleep(writeMs).then(() => real.transact(...given)) });
+  const { cluster, sent, faults, stall } = await observed(t, { server: { store } });
+  const second = await cluster.start(2, { store });
   await sleep(1_200);
   await stall();
+  // Both read the record before either has written its ballot.
+  writeMs = 30;
+  faults.push(({ kind }) => kind === "recover" && 20);
   const reads = [cluster.read(2, "k"), second.replica.read("k", "linearizable", 5_000).then(textOf)];
-  assert.deepEqual(await takesAtMost(HEDGED_MS + cluster.limits.outcomePollMs, Promise.all(reads)), ["stalled", "stalled"]);
+  assert.deepEqual(await takesAtMost(500, Promise.all(reads)), ["stalled", "stalled"]);
   assert.deepEqual(
     sent.filter(({ kind }) => kind === "recover").map(({ ballot }) => ballot.counter),
     [1],
