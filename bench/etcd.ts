@@ -9,7 +9,8 @@
  *                                       The slow disk needs strace and the right to attach it. When this part runs alone,
  *                                       the defaults are --warmup-writes 5000 and --warmup-single 3000
  *   --only reads        only the reads under a write load, across regions. The defaults are then --pairs 3 and --warmup-writes 5000
- *   --only tail         only the writes of 16 clients a region, with and without conflicts. The default is then --pairs 3
+ *   --only tail         only the writes of 16 clients a region, with and without conflicts. Each cluster has its rounds in a row,
+ *                       and the default is --pairs 3
  *   --baseline COMMIT   also measure the build of this commit, in the same rounds
  *   --pairs N           the rounds; default 5
  *   --seconds N         of each run on one machine; 1.5 times as long across regions, and 2.5 times after a loss; default 2

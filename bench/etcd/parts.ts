@@ -82,6 +82,12 @@ export async function measureMachine(sitting: Sitting): Promise<void> {
 
 /** @param isWarm whether the clusters have had the warm-up of the part on one machine */
 export async function measureRegions(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
+  if (sitting.settings.only !== "tail") return regionRounds(sitting, part, isWarm);
+  // After a long pause, Epoxy's workers restart and collect garbage, which shows in a p99. So each cluster has all its rounds in a row.
+  for (const candidate of sitting.candidates) await regionRounds({ ...sitting, candidates: [candidate] }, part, isWarm);
+}
+
+async function regionRounds(sitting: Sitting, part: RegionPart, isWarm: boolean): Promise<void> {
   const { candidates, settings } = sitting;
   const regions: readonly Region[] = regionsOf[part];
   const seconds = regionsTimeFactor * settings.seconds;
