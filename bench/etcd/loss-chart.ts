@@ -40,7 +40,12 @@ export function lossChartOf(results: Results): string | null {
   const rows = faults.filter((fault) => results.losses?.some((run) => run.fault === fault)).reverse();
   const panels = rows
     .flatMap((fault, row) =>
-      columns.map(({ subject, name }, column) => ({ title: `${titles[fault]} (${name})`, runs: lossesOf(results, fault, subject), column, row })),
+      columns.map(({ subject, name }, column) => ({
+        title: `${titles[fault]} (${name})`,
+        runs: lossesOf(results, fault, subject),
+        column,
+        row,
+      })),
     )
     .filter(({ runs }) => runs.length > 0);
   const first = panels[0]?.runs[0];

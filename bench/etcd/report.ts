@@ -155,11 +155,13 @@ function activity(results: Results, part: RegionPart): string | null {
       const runs = runsOf(results, part, workload, build).flatMap((run) => run.activity ?? []);
       const percents = (["ranMs", "waitedMs"] as const).map((name) => (100 * totalOf(runs, name)) / totalOf(runs, "elapsedMs"));
       const counts = (["fastCommits", "slowCommits", "hedges", "recoveries"] as const).map((name) => totalOf(runs, name));
-      return runs.length === 0 ? [] : [[workload.title, nameOf(results, build), ...[...percents, ...counts].map((each) => number(each, 0))]];
+      return runs.length === 0
+        ? []
+        : [[workload.title, nameOf(results, build), ...[...percents, ...counts].map((each) => number(each, 0))]];
     }),
   );
   const head = ["workload", "store", "running, %", "in the run queue, %", "fast path", "slow path", "hedges", "recoveries"];
-  const text = "The shares of time are those of a server's main thread. The counts are instances, of all servers and rounds.";
+  const text = "The shares of time are those of a server's main thread. The counts are of all servers and rounds.";
   return section(`Epoxy's servers in ${part} regions`, text, head, rows, 2);
 }
 

@@ -41,7 +41,10 @@ export function settingsOf(options: Options): Settings {
   if (options.from !== undefined && other !== undefined) throw new UsageError(`--from measures nothing: leave out --${other}`);
   const time = new Date().toISOString().slice(0, 19).replaceAll(":", "");
   const only = onlyOf(options);
-  const defaults = { ...(only === null ? { parts, pairs: "5" } : { parts: regionParts, pairs: "3" }), writes: only === "reads" ? "5000" : "100000" };
+  const defaults = {
+    ...(only === null ? { parts, pairs: "5" } : { parts: regionParts, pairs: "3" }),
+    writes: only === "reads" ? "5000" : "100000",
+  };
   const chosen = partsOf(options.parts ?? defaults.parts.join(","));
   // The load during a loss is light, so it does not need fully optimized code.
   const warmUp = chosen.join() === "loss" ? { writes: "5000", single: "3000" } : { writes: defaults.writes, single: "20000" };

@@ -75,7 +75,8 @@ function pauses(fault: Fault): SummaryRow[] {
     {
       title: titleOf("fresh"),
       reference: "the round trip between the others",
-      ratios: (results, candidate) => lossesOf(results, fault, candidate).map((run) => worstMs(run, "fresh", "pauseMs") / quorumMs(run.lost)),
+      ratios: (results, candidate) =>
+        lossesOf(results, fault, candidate).map((run) => worstMs(run, "fresh", "pauseMs") / quorumMs(run.lost)),
     },
     ...keyClasses.map(
       (keys): SummaryRow => ({

@@ -180,7 +180,10 @@ describe("the chart", () => {
       ["fresh", "contended"],
     );
     const [, oneSecond, tenSeconds] = [...chart.matchAll(/class="grid" d="M[\d.]+ ([\d.]+)/g)].map(([, y]) => Number(y));
-    assert.deepEqual(curves.map(([, y]) => y), [oneSecond, tenSeconds]);
+    assert.deepEqual(
+      curves.map(([, y]) => y),
+      [oneSecond, tenSeconds],
+    );
     assert.match(chart, /<desc>The region is killed \(Epoxy\). Slowest: 1.01 s fresh, 10.01 s shared/);
     assert.doesNotMatch(chart, /NaN|undefined/);
     assert.equal(lossChartOf(resultsOf([])), null);

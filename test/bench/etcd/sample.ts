@@ -33,10 +33,25 @@ export function regionRunOf(leader: Run["leader"], workload: string, round: numb
 
 /** A kill of Virginia. Ireland has these pauses, and California half of them. Each pause is in the second of three buckets. */
 export function lossOf(candidate: Run["candidate"], round: number, freshMs: number, contendedMs: number): LossRun {
-  const outageOf = (pauseMs: number) => ({ pauseMs, slowestMs: pauseMs + 10, medianMs: pauseMs / 10, retries: 0, timelineMs: [0, pauseMs, 0] });
+  const outageOf = (pauseMs: number) => ({
+    pauseMs,
+    slowestMs: pauseMs + 10,
+    medianMs: pauseMs / 10,
+    retries: 0,
+    timelineMs: [0, pauseMs, 0],
+  });
   const survivors = [
     { member: 0, fresh: outageOf(freshMs / 2), contended: outageOf(contendedMs / 2) },
     { member: 2, fresh: outageOf(freshMs), contended: outageOf(contendedMs) },
   ];
-  return { candidate, round, fault: "kill", lost: "VA", timing: lossTimingOf(0.08, "kill"), electionTimeoutMs: 1_400, cpuPercent: 30, survivors };
+  return {
+    candidate,
+    round,
+    fault: "kill",
+    lost: "VA",
+    timing: lossTimingOf(0.08, "kill"),
+    electionTimeoutMs: 1_400,
+    cpuPercent: 30,
+    survivors,
+  };
 }
