@@ -28,6 +28,10 @@ export type Peer = {
   readonly lastSeenMs: number | null;
   /** When its last message with requests arrived at this process. */
   readonly lastRequestMs: number | null;
+  /** The last few gaps between such messages that exceeded the heartbeat interval. */
+  readonly requestGaps: readonly { readonly excessMs: number; readonly endMs: number }[];
+  /** When the first heartbeat after its last reply was sent. Null if there was none. */
+  readonly awaitedSinceMs: number | null;
   readonly roundTripMs: number | null;
   /** The round trips of the last few heartbeats. */
   readonly heartbeatsMs: readonly number[];
@@ -63,6 +67,7 @@ export type HealthTracker = {
    */
   recordReply(id: ReplicaId, response: PeerResponse, roundTripMs: number | null): boolean;
   recordRequest(id: ReplicaId): void;
+  recordHeartbeatSent(id: ReplicaId): void;
   /** Records a failed sync. Once the peer is suspected, the reason is logged, once for each outage. */
   recordFailure(id: ReplicaId, why: string): void;
   /** Logs that a peer is up but refuses this replica. Nothing else here would reveal a wrong secret, clock or cluster. */
@@ -83,6 +88,7 @@ type Table = Dependencies & { readonly all: Map<ReplicaId, Writable<Peer>> };
 export function createHealthTracker({ clock, log, limits, identity }: Dependencies): HealthTracker {
   const all = new Map<ReplicaId, Writable<Peer>>();
   const table: Table = { clock, log, limits, identity, all };
+  const startMs = clock.monotonicMs();
   return {
     all,
     get: (id) => all.get(id),
@@ -90,7 +96,15 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
     remove: (id) => void all.delete(id),
     recordReply: (id, response, roundTripMs) => recordReply(table, id, response, roundTripMs),
     recordRequest(id) {
-      getOrAdd(table, id).lastRequestMs = clock.monotonicMs();
+      const peer = getOrAdd(table, id);
+      const endMs = clock.monotonicMs();
+      const excessMs = endMs - (peer.lastRequestMs ?? startMs) - limits.syncEveryMs;
+      if (excessMs > 0) peer.requestGaps = [...peer.requestGaps, { excessMs, endMs }].slice(-HEARTBEATS_KEPT);
+      peer.lastRequestMs = endMs;
+    },
+    recordHeartbeatSent(id) {
+      const peer = all.get(id);
+      if (peer !== undefined) peer.awaitedSinceMs ??= clock.monotonicMs();
     },
     recordFailure: (id, why) => recordFailure(table, id, why),
     recordRefusal: (id, why) => recordRefusal(table, id, why),
@@ -114,6 +128,8 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
     peer = {
       lastSeenMs: null,
       lastRequestMs: null,
+      requestGaps: [],
+      awaitedSinceMs: null,
       roundTripMs: null,
       heartbeatsMs: [],
       epoch: 0,
@@ -145,6 +161,7 @@ function recordReply(table: Table, id: ReplicaId, { header, reply }: PeerRespons
   const peer = getOrAdd(table, id);
   if (reply.kind !== "refused") {
     peer.lastSeenMs = clock.monotonicMs();
+    peer.awaitedSinceMs = null;
     if (peer.outage?.isLogged === true) about(log, { peer: id }).info({}, `replica ${id} is heard again`);
     peer.outage = null;
   } else if (reply.code === REMOVED && !identity.removed) {

@@ -114,10 +114,24 @@ function isResponding(ctx: Context, owner: ReplicaId): boolean {
   return respondedSince(ctx, owner, ctx.clock.monotonicMs() - heartbeatOverdueMs(ctx, owner));
 }
 
-/** Step 72a: a heartbeat is overdue in either direction. A lasting lack of requests only means that another process receives them. */
+/** Step 72a: a heartbeat is overdue in either direction. */
 function isSilent(ctx: Context, owner: ReplicaId): boolean {
+  return isReplyOverdue(ctx, owner) || isRequestOverdue(ctx, owner);
+}
+
+/** A round of heartbeats waits for the slowest member, so the next one may not have been sent yet. */
+function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
+  const awaitedMs = ctx.clock.monotonicMs() - (ctx.health.get(owner)?.awaitedSinceMs ?? Infinity);
+  return !isResponding(ctx, owner) && (awaitedMs >= delayMs(ctx, owner) || suspected(ctx, owner));
+}
+
+/** The owner's rounds may be slow too, and another process of this replica may receive some or all of its requests. */
+function isRequestOverdue(ctx: Context, owner: ReplicaId): boolean {
   const sinceMs = sinceRequestMs(ctx, owner);
-  return !isResponding(ctx, owner) || (sinceMs > heartbeatOverdueMs(ctx, owner) && sinceMs < 2 * ctx.limits.quorumLostMs);
+  const oldestMs = ctx.clock.monotonicMs() - 2 * ctx.limits.quorumLostMs;
+  const gaps = ctx.health.get(owner)?.requestGaps.filter(({ endMs }) => endMs >= oldestMs) ?? [];
+  const slackMs = 2 * Math.max(0, ...gaps.map(({ excessMs }) => excessMs));
+  return sinceMs > heartbeatOverdueMs(ctx, owner) + slackMs && sinceMs < 2 * ctx.limits.quorumLostMs;
 }
 
 function isBypassed(ctx: Context, state: State, owner: ReplicaId): boolean {

@@ -59,6 +59,7 @@ async function syncRound(ctx: Context, state: State): Promise<void> {
 async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<void> {
   const startMs = ctx.clock.monotonicMs();
   state.pending.add(peer);
+  ctx.health.recordHeartbeatSent(peer);
   try {
     const response = await ctx.peers.request(
       peer,

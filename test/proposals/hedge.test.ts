@@ -213,6 +213,19 @@ test("74a: an unknown payload is left to a responding owner, also by a server th
   assert.deepEqual([await hedgesAfterRead(1_300), (await write).path], [0, "fast"]);
 });
 
+for (const cause of ["a distant voter delays each round of heartbeats", "the other server gets most of its requests"])
+  test(`72a: a payload in transit is left to its owner although ${cause}`, async (t) => {
+    const { cluster, faults, hedgesAfterRead } = await observed(t);
+    faults.push(({ from, kind }) => from === 1 && kind === "preAccept" && 1_700);
+    if (cause.includes("distant")) faults.push(({ from, to }) => [from, to].includes(3) && 300);
+    else await cluster.start(2);
+    await sleep(4_000);
+    await cluster.replica(2).handle({ header: cluster.replica(1).header(2), requests: [{ kind: "healthCheck" }] });
+    const write = codeOf(cluster.propose(1, set("k", "v"), 8_000));
+    await sleep(5);
+    assert.deepEqual([await hedgesAfterRead(1_800), await write], [0, "none"]);
+  });
+
 test("72a: an owner that responds but cannot send is silent", async (t) => {
   const { cluster, faults } = await observed(t);
   faults.push(({ from }) => from === 1 && "lost");
