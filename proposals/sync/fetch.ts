@@ -26,6 +26,8 @@ type Page = { readonly ids: ReadonlySet<InstanceId>; readonly sinceMs: number };
 type Fetching = {
   /** The peers that are being fetched from, each with its current page. Null before the first page. */
   readonly from: Map<ReplicaId, Page | null>;
+  /** The fetches among these that are hedges. */
+  readonly hedges: Map<ReplicaId, Promise<void>>;
   /** For each instance, the peers that executed it but will never have its record: a snapshot covered it, or the slot was unused. */
   readonly lacking: Map<InstanceId, Set<ReplicaId>>;
   /** The idle timeout of each peer's next page: twice the time that the last one took, within bounds. */
@@ -52,7 +54,14 @@ export type Fetcher = {
 };
 
 export function createFetcher(ctx: Context): Fetcher {
-  const fetching: Fetching = { from: new Map(), lacking: new Map(), pageMs: new Map(), tookMs: new Map(), counts: new Map() };
+  const fetching: Fetching = {
+    from: new Map(),
+    hedges: new Map(),
+    lacking: new Map(),
+    pageMs: new Map(),
+    tookMs: new Map(),
+    counts: new Map(),
+  };
   return {
     canBeFetched: (id, except) => canBeFetched(ctx, fetching, id, except),
     lacks: (peer, id) => lacks(fetching, peer, id),
@@ -98,7 +107,9 @@ function isGone(ctx: Context, fetching: Fetching, epoch: Epoch, ids: readonly In
 
 /** Runs `walk`, unless a fetch from this peer is already in progress. Never rejects. */
 async function unlessBusy(ctx: Context, fetching: Fetching, peer: ReplicaId, walk: () => Promise<unknown>): Promise<void> {
-  const { from } = fetching;
+  const { from, hedges } = fetching;
+  // Step 73: behind a cut link one hedge follows another, which would starve the catch-up.
+  if (hedges.has(peer)) await hedges.get(peer);
   if (from.has(peer)) return;
   from.set(peer, null);
   try {
@@ -145,8 +156,9 @@ async function fetchFrom(ctx: Context, fetching: Fetching, peer: ReplicaId, ids:
  * @returns how many of them were not committed here before
  */
 async function fetchCommitted(ctx: Context, fetching: Fetching, peer: ReplicaId, ids: readonly InstanceId[]): Promise<number> {
+  if (fetching.from.has(peer)) return 0;
   let newlyCommitted = 0;
-  await unlessBusy(ctx, fetching, peer, async () => {
+  const hedge = unlessBusy(ctx, fetching, peer, async () => {
     const wanted = ids.filter((id) => isWanted(ctx, fetching, peer, id)).slice(0, ctx.limits.pageEntriesMax);
     fetching.from.set(peer, { ids: new Set(wanted), sinceMs: ctx.clock.monotonicMs() });
     const requested = await undecided(ctx, wanted);
@@ -157,6 +169,9 @@ async function fetchCommitted(ctx: Context, fetching: Fetching, peer: ReplicaId,
     const page = await requestPage(ctx, { ...fetching, pageMs, tookMs: new Map(), counts: new Map() }, peer, requested);
     newlyCommitted = await commitPage(ctx, page ?? []);
   });
+  fetching.hedges.set(peer, hedge);
+  await hedge;
+  fetching.hedges.delete(peer);
   return newlyCommitted;
 }
 

@@ -119,6 +119,21 @@ test("73: commits travel around a cut link, and only the first one waits for the
   assert.ok(!sent.some(({ kind }) => kind === "recover"));
 });
 
+test("73: fetches around a cut link do not starve the catch-up, whose pages may take longer", async (t) => {
+  const { cluster, faults } = await observed(t);
+  cut(cluster, 1, 2);
+  faults.push(({ kind }) => kind === "downloadInstances" && 700);
+  await sleep(2_000);
+  const reads = [];
+  for (let i = 0; i < 30; i++) {
+    await cluster.propose(1, set(`unread/${i}`, "v"));
+    await cluster.propose(1, set("k", "v"));
+    reads.push(codeOf(cluster.read(2, "k", 4_000)));
+    await sleep(300);
+  }
+  assert.deepEqual(new Set(await Promise.all(reads)), new Set(["none"]));
+});
+
 test("73: a learner fetches around a cut link too", async (t) => {
   const { cluster } = await observed(t, { datacenters: 4, voters: 3 });
   await cluster.join(4);
