@@ -35,7 +35,7 @@ export type Blocked = {
   setFloor(id: InstanceId, floor: Frontier, executed: Frontier): void;
   deferToEpoch(id: InstanceId, epoch: Epoch): void;
   markUrgent(id: InstanceId): void;
-  /** Sets the one listener, which is called when the next instance becomes urgent, and then removed. */
+  /** Sets the one listener, which is called by the next `markUrgent`, and then removed. */
   onUrgent(listener: () => void): void;
   clearUrgent(id: InstanceId): void;
   onExecuted(id: InstanceId): void;
@@ -91,8 +91,8 @@ export function createBlocked(clock: Pick<Clock, "monotonicMs">): Blocked {
     },
     deferToEpoch: (id, epoch) => void later.set(id, epoch),
     markUrgent(id) {
-      if (urgent.has(id)) return;
-      urgent.set(id, clock.monotonicMs());
+      if (!urgent.has(id)) urgent.set(id, clock.monotonicMs());
+      // Also if it was urgent before: the listener ignores an instance while this process leads it.
       urgentListener?.();
       urgentListener = null;
     },

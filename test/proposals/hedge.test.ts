@@ -154,6 +154,17 @@ test("72: an owner fetches its own instance if the Commit of a hedge does not re
   await Promise.all([takesAtMost(2 * HEDGED_MS, write), hedgesAfterRead(0)]);
 });
 
+test("72: an owner also fetches a preempted instance that began to block while it was leading it", async (t) => {
+  const { cluster, faults } = await observed(t);
+  faults.push(({ from, to, kind }) => from === 1 && kind === "preAccept" && (to === 3 ? 130 : "replyLost"));
+  const write = cluster.propose(1, set("k", "v"));
+  await sleep(5);
+  void codeOf(cluster.propose(2, set("k", "dependent")));
+  await sleep(20);
+  faults.push(({ from, to, kind }) => from === 2 && ((kind === "accept" && 50) || (kind === "commit" && to === 1 && "lost")));
+  await takesAtMost(2 * HEDGED_MS, write);
+});
+
 test("74: two servers of a datacenter take one ballot between them", async (t) => {
   let writeMs = 0;
   const store = (real) => ({ ...real, transact: (...given) => sleep(writeMs).then(() => real.transact(...given)) });
