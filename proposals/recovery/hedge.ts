@@ -146,11 +146,14 @@ function isUpToDate(ctx: Context): boolean {
 
 async function hedgeOwner(ctx: Context, state: State, owner: ReplicaId, ids: readonly InstanceId[]): Promise<void> {
   const afterMs = delayMs(ctx, owner);
-  const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs);
+  const silent = isSilent(ctx, owner);
+  // Step 74a leaves these to their owner, so each step would load megabytes in vain.
+  const isLarge = (id: InstanceId): boolean => isTooLargeToRelay(state.recovery.schedule.stuck.get(id)?.bytes ?? 0);
+  const late = ids.filter((id) => waitedMs(ctx, id) >= afterMs && (silent || !isLarge(id)));
   const bypassed = isBypassed(ctx, state, owner);
   if ((late.length === 0 && !bypassed) || state.guard.isStalled() || !isUpToDate(ctx)) return;
   // Step 76: under overload every instance is late, and hedges would only add work.
-  if (!isSilent(ctx, owner) && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
+  if (!silent && ctx.clock.busyShare() >= ctx.limits.overloadFromShare) return;
   if (bypassed) void fetchAround(ctx, state, owner, ids);
 
   const records = await state.guard.timed(() => readUndecided(ctx, late));

@@ -1,6 +1,7 @@
 /** PROPOSAL 72 to 76: when a process stops waiting for the owner of an instance, and when it must not. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { instanceName } from "../../protocol/ids.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, formed, set, textOf, until } from "../support/virtual-cluster.ts";
 
@@ -227,6 +228,20 @@ test("74a: a large payload is neither fetched nor recovered until its owner is s
   assert.equal(await hedgesAfterRead(400), 1);
   await cluster.process(1).kill();
   assert.equal(await hedgesAfterRead(650), 2);
+});
+
+test("74a: only the sweep keeps loading a large payload that is left to its owner", async (t) => {
+  const loads = [];
+  const store = (real) => ({ ...real, read: (kind, names) => real.read(kind, names).finally(() => loads.push(...names)) });
+  const { cluster, sent, stall } = await observed(t, { server: { store }, limits: { progressEveryMs: 5_000 } });
+  await stall("k", TOO_LARGE);
+  const large = instanceName(sent.find(({ kind }) => kind === "preAccept").id);
+  void codeOf(cluster.propose(3, set("k", "v")));
+  await sleep(400);
+  loads.length = 0;
+  await sleep(1_000);
+  const times = loads.filter((name) => name === large).length;
+  assert.ok(times > 0 && times <= 5, `it was loaded ${times} times`);
 });
 
 test("74a: an unknown payload is left to a responding owner, also by a server that gets none of its requests", async (t) => {
