@@ -128,9 +128,9 @@ function isReplyOverdue(ctx: Context, owner: ReplicaId): boolean {
 /** The owner's rounds may be slow too, and another process of this replica may receive some or all of its requests. */
 function isRequestOverdue(ctx: Context, owner: ReplicaId): boolean {
   const sinceMs = sinceRequestMs(ctx, owner);
-  const oldestMs = ctx.clock.monotonicMs() - 2 * ctx.limits.quorumLostMs;
+  const oldestMs = ctx.clock.monotonicMs() - sinceMs - ctx.limits.peerTimeoutMs;
   const gaps = ctx.health.get(owner)?.requestGaps.filter(({ endMs }) => endMs >= oldestMs) ?? [];
-  const slackMs = 2 * Math.max(0, ...gaps.map(({ excessMs }) => excessMs));
+  const slackMs = Math.max(0, ...gaps.map(({ excessMs }) => excessMs));
   return sinceMs > heartbeatOverdueMs(ctx, owner) + slackMs && sinceMs < 2 * ctx.limits.quorumLostMs;
 }
 
