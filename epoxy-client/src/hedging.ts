@@ -60,8 +60,8 @@ export function hedgeKindOf<T>({ hedging: { mode }, cluster }: HedgeContext, wha
   const { hedge } = what;
   if (mode === "off" || hedge === undefined || what.maxAttempts !== undefined) return null;
   if (mode !== "all" && (hedge === "write" || hedge === "bounded")) return null;
-  // Two clusters would each apply the write.
-  if (what.effect !== "read" && !cluster.isKnown()) return null;
+  // An endpoint of another cluster could win, and pin the client to that cluster.
+  if (!cluster.isKnown()) return null;
   return (what.body?.length ?? 0) <= bodyBytesMax ? hedge : null;
 }
 

@@ -23,10 +23,12 @@ async function hostOf(t: TestContext, server: Server): Promise<string> {
 for (const [name, create] of Object.entries({ undici: createAgent, fetch: createFetchAgent }))
   test(`with ${name}, the connection of the losing attempt is closed`, async (t) => {
     const silent = createServer();
-    const arrived = once(silent, "request");
+    silent.once("request", (_request, response) => response.setHeader("epoxy-cluster", "ours").end('{"version":1}'));
+    const arrived = once(silent, "request").then(() => once(silent, "request"));
     const healthy = createServer((_request, response) => void arrived.then(() => response.end('{"key":"k","value":"v","version":1}')));
     const endpoints = [`http://${await hostOf(t, silent)}`, `http://${await hostOf(t, healthy)}`];
     const client = assembleClient({ endpoints, timeoutMs: 3_600_000 }, { agent: create(), runtime: steadyRuntime });
+    await client.put("k", "v");
     assert.equal((await client.get("k"))?.value, "v");
     const [{ socket }] = await arrived;
     await until("the connection is closed", () => socket.destroyed);

@@ -6,7 +6,7 @@ const inClient = (name: string, file: string, from: string, to: string, test: st
 /** spec/CLIENT.md. */
 export const clientHedging: readonly Mutant[] = [
   inClient("a client hedges writes by default", "hedging", 'hedge === "write" || ', "", "by default"),
-  inClient("a client hedges a write before it knows its cluster", "hedging", "!cluster.isKnown()", "false", "only the requests"),
+  inClient("a client hedges before it knows its cluster", "hedging", "!cluster.isKnown()", "false", "only the requests"),
   inClient("a client hedges without a budget", "hedging", "tokens >= 1", "true", "CLIENT 3"),
   inClient("a client hedges to an endpoint that sheds load", "hedging", " && !hedging.isShedding(other)", "", "CLIENT 4"),
   inClient("a refusal ends a call beside its hedge", "hedged-attempt", "running.length > 0", "false", "does not end"),

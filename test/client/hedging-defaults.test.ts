@@ -1,0 +1,15 @@
+/** Hedging is on by default, so it must keep what a program can rely on without it (spec/CLIENT.md). */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { virtualStub } from "../support/virtual-servers.ts";
+import { hedgingStage, sleep, timeOf } from "./hedging-stage.ts";
+
+test("CLIENT 1: a late first read does not pin the client to the cluster of another endpoint", async (t) => {
+  const { connect, servers, before, other } = await hedgingStage(t);
+  const old = virtualStub(t, () => ({ status: 200, headers: { "epoxy-cluster": "old" }, body: { key: "k", value: "old", version: 1 } }));
+  const client = connect({ endpoints: [servers[0].url, old.url] });
+  before[1] = () => sleep(700);
+  const found = await client.get("k");
+  await client.put("k", "new");
+  assert.deepEqual([found, (await other.get("k"))?.value], [null, "new"]);
+});
