@@ -7,8 +7,8 @@ export type RetryOrder = {
   next(): Promise<AttemptTarget | null>;
   /** Leaves an endpoint out for this time, unless all others are left out too. */
   postpone(url: string, ms: number): void;
-  /** Leaves an endpoint out of this round, because a hedge has failed there. */
-  skip(url: string): void;
+  /** Tries an endpoint last in this round. A hedge has failed there, but it may have recovered since. */
+  tryLast(url: string): void;
 };
 export type RetryOrderInput = {
   readonly order: () => readonly string[];
@@ -54,8 +54,8 @@ export function createRetryOrder(runtime: Runtime, { order, timeoutMs, isOnce, s
       const shareMs = isOnce ? leftMs : Math.max(shareMsMin, leftMs / (round.length + 1));
       return { url, timeoutMs: Math.max(1, Math.round(Math.min(leftMs, shareMs))) };
     },
-    skip(url) {
-      round = round.filter((other) => other !== url);
+    tryLast(url) {
+      round = [...round.filter((other) => other !== url), url];
     },
     postpone: (url, ms) => void sparedUntilMs.set(url, runtime.nowMs() + ms),
   };

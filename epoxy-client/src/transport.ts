@@ -87,7 +87,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
     if (hedgeError instanceof OutcomeUnknown) unknown ??= hedgeError;
     if (hedgeError !== undefined && isRetryable(hedgeError, what)) {
       onFailure(hedgeError.endpoint, hedgeError);
-      retryOrder.skip(hedgeError.endpoint);
+      retryOrder.tryLast(hedgeError.endpoint);
     }
     // A request that was not sent does not count as an attempt. It can be sent once the endpoint has responded to others.
     if (outcome === null) {

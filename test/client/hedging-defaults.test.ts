@@ -13,3 +13,12 @@ test("CLIENT 1: a late first read does not pin the client to the cluster of anot
   await client.put("k", "new");
   assert.deepEqual([found, (await other.get("k"))?.value], [null, "new"]);
 });
+
+test("CLIENT 5: a call fails over to an endpoint that has recovered since its hedge failed", async (t) => {
+  const { warm, servers } = await hedgingStage(t);
+  const client = await warm();
+  servers[0].isPaused = true;
+  servers[1].isListening = false;
+  void sleep(3_990).then(() => (servers[1].isListening = true));
+  assert.equal((await client.get("k", { timeoutMs: 6_000 })).value, "v");
+});
