@@ -12,6 +12,7 @@ import type { Ports } from "./http.ts";
 import { createKeys } from "./keys.ts";
 import { createLeases } from "./leases.ts";
 import { createLists } from "./lists.ts";
+import { callMonotonic } from "./monotonic-reads.ts";
 import { createMultiplexer } from "./multiplexer.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./options.ts";
 import { createRequestKeys } from "./request-keys.ts";
@@ -87,7 +88,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const hedge = hedgeModeOf(options.hedge);
   const canHedge = endpoints.length > 1 && maxAttempts === Number.POSITIVE_INFINITY;
   const transport: Transport = {
-    endpoints: createEndpoints(endpoints, ports, cluster),
+    endpoints: createEndpoints(endpoints, ports, cluster, hedge === "all"),
     throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
     token: createToken(options.token),
     sentTokens: new Map(),
@@ -102,7 +103,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     unknownPaths: new Map(),
     closed: closing.signal,
   };
-  const invoke: Invoke = (what) => call(transport, what);
+  const invoke: Invoke = (what) => callMonotonic(transport, what);
   const commands = createCommands(invoke);
   const releasing = releasingTransport(transport, ports);
   const invokeRelease: Invoke = (what) => call(closing.signal.aborted ? releasing : transport, what);

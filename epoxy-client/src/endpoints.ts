@@ -24,9 +24,13 @@ export type Endpoints = {
   /** Probes the endpoint in the background, and demotes it if that fails. */
   check(url: string): void;
   isReady(url: string): boolean;
-  /** Puts this endpoint first for all requests, including local reads. */
+  /** Records that the client has seen a state that this endpoint's datacenter may not have executed yet. */
+  reportLag(url: string): void;
+  /** Whether a local read could go back in time, although its endpoint has not failed. */
+  mayLocalReadsLag(): boolean;
+  /** Puts this endpoint first, for local reads only with `movesLocalReads`. */
   moveTo(url: string): void;
-  /** How often the client has moved, or returned from a move. */
+  /** How often local reads have followed a move or a return. */
   moves(): number;
   /** Call it before each write. @returns the endpoint that this write should try first, to find out whether the client can return */
   beginWrite(): string | null;
@@ -40,6 +44,8 @@ const measuredMs = 60_000;
 /** `trial`: the time between two attempts to return from a move. `idle`: a client returns after this long without a write. */
 const moveMs = { trial: 5_000, idle: 30_000 };
 const checkApartMs = 1_000;
+/** The longest default timeout of a first attempt. Without hedging, an endpoint that lags by more causes a failover. */
+const lagMs = 5_000;
 
 /** For reads and watches that must all reach one datacenter. */
 export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
@@ -47,7 +53,7 @@ export function pinnedTo(endpoints: Endpoints, url: string): Endpoints {
 }
 
 /** @param urls the preferred one first */
-export function createEndpoints(urls: readonly string[], ports: Ports, cluster: OwnCluster): Endpoints {
+export function createEndpoints(urls: readonly string[], ports: Ports, cluster: OwnCluster, movesLocalReads: boolean): Endpoints {
   const { runtime } = ports;
   const roundTripMs = new Map<string, number>();
   const healths = new Map<string, Health>(urls.map((url) => [url, "ready"]));
@@ -63,6 +69,7 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   const checkedAtMs = new Map<string, number>();
   let moved: { readonly url: string; triedAtMs: number; wroteAtMs: number } | null = null;
   let moves = 0;
+  const lagsUntilMs = new Map<string, number>();
 
   /** Also remembers the round trip time. */
   async function probe(url: string): Promise<Health> {
@@ -107,16 +114,30 @@ export function createEndpoints(urls: readonly string[], ports: Ports, cluster: 
   }
   function moveTo(url: string | null): void {
     const next = url === null || url === urls[0] ? null : { url, triedAtMs: runtime.nowMs(), wroteAtMs: runtime.nowMs() };
-    if (next?.url !== moved?.url) moves++;
+    if (next?.url !== moved?.url) {
+      if (movesLocalReads) moves++;
+      else for (const each of urls) reportLag(each);
+    }
     moved = next;
     orders.clear();
   }
+  function reportLag(url: string): void {
+    lagsUntilMs.set(url, runtime.nowMs() + lagMs);
+  }
+  function order(enough: Health = "ready"): readonly string[] {
+    measure();
+    if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
+    const first = enough === "ready" || movesLocalReads ? moved?.url : undefined;
+    if (!orders.has(enough)) orders.set(enough, first === undefined ? rank(enough) : rankFrom(first, enough));
+    return orders.get(enough) as readonly string[];
+  }
   return {
-    order(enough = "ready") {
-      measure();
-      if (moved !== null && runtime.nowMs() - moved.wroteAtMs > moveMs.idle) moveTo(null);
-      if (!orders.has(enough)) orders.set(enough, moved === null ? rank(enough) : rankFrom(moved.url, enough));
-      return orders.get(enough) as readonly string[];
+    order,
+    reportLag,
+    mayLocalReadsLag() {
+      const url = order("localOnly")[0] as string;
+      const hasMovedAway = moved !== null && moved.url !== url;
+      return healths.get(url) === "ready" && (hasMovedAway || runtime.nowMs() < (lagsUntilMs.get(url) ?? Number.NEGATIVE_INFINITY));
     },
     beginWrite() {
       if (moved === null) return null;

@@ -36,6 +36,7 @@ export function hedgedAttempt<T>(transport: HedgeContext, kind: HedgeKind, first
         if (target === first) hedging.onFirstWon(first.url, startMs, kind);
         else {
           if (kind === "write") endpoints.moveTo(target.url);
+          if (kind === "read" || kind === "list") endpoints.reportLag(first.url);
           // The aborted attempt can no longer time out, which is how a dead endpoint is found otherwise.
           endpoints.check(first.url);
           hedging.onHedgeWon(first.url, startMs);

@@ -141,6 +141,7 @@ function readCall(key: Bytes | WireBytes, options: ReadKeyOptions, read: ReadMod
       effect: "read",
       needs,
       hedge: read === "local" || read === "optimistic" ? undefined : "read",
+      linearizable: read === "local" ? () => readCall(key, options, "linearizable") : undefined,
       canMultiplex: true,
       maxAttempts,
       timeoutMs,

@@ -95,5 +95,8 @@ function pageCall<T extends object>(given: ListOptions, field: keyof T & string,
   const path = `/v1/kv?${queryOf({ ...older, maxAgeMs, ...newer })}`;
   const needs = read === "linearizable" ? "shared" : "local";
   const hedge = read === "linearizable" ? "list" : undefined;
-  return { method: "GET", path, ...callOptionsOf(given), effect: "read", needs, hedge, newer: first, take: jsonWith<T>(field) };
+  const isLocal = (read ?? "local") === "local" && maxAgeMs === undefined;
+  const linearizable = isLocal ? () => pageCall<T>(given, field, { read: "linearizable", countOnly }) : undefined;
+  const routing = { effect: "read", needs, hedge, linearizable } as const;
+  return { method: "GET", path, ...callOptionsOf(given), ...routing, newer: first, take: jsonWith<T>(field) };
 }

@@ -30,6 +30,8 @@ export type Call<T> = {
   readonly needs?: "local" | "shared" | "bounded";
   /** Set if two datacenters may serve the request concurrently (spec/CLIENT.md step 1). */
   readonly hedge?: HedgeKind | undefined;
+  /** The linearizable form of a local read (spec/CLIENT.md step 7a). */
+  readonly linearizable?: (() => Call<T>) | undefined;
   readonly timeoutMs?: number | undefined;
   readonly maxAttempts?: number | undefined;
   readonly signal?: AbortSignal | undefined;

@@ -22,3 +22,64 @@ test("CLIENT 5: a call fails over to an endpoint that has recovered since its he
   void sleep(3_990).then(() => (servers[1].isListening = true));
   assert.equal((await client.get("k", { timeoutMs: 6_000 })).value, "v");
 });
+
+for (const [name, read] of Object.entries({ get: (client) => client.get("n"), list: (client) => client.list({ read: "linearizable" }) }))
+  test(`CLIENT 7a: local reads do not go back in time after a hedged ${name}`, async (t) => {
+    const { warm, faults, other } = await hedgingStage(t);
+    const client = await warm();
+    faults.slow();
+    await other.put("n", "new");
+    await read(client);
+    const prefix = { prefix: "n" };
+    const [found, page, count] = await Promise.all([client.get("n", { read: "local" }), client.list(prefix), client.count(prefix)]);
+    assert.deepEqual([found, page.entries, count], [{ key: "n", value: "new", version: 1 }, [found], 1]);
+    await sleep(5_000);
+    assert.ok((await timeOf(client.list())) < 20, "they take no round trip once the datacenter has had time to catch up");
+  });
+
+test("CLIENT 7a: a local read after a hedged one succeeds in time without a quorum, and obeys its signal", async (t) => {
+  const { warm, faults, servers } = await hedgingStage(t);
+  const client = await warm();
+  faults.partitioned();
+  await client.get("k");
+  servers[1].isPaused = true;
+  assert.ok((await timeOf(client.get("k", { read: "local", timeoutMs: 100 }))) < 100);
+  const stop = new AbortController();
+  const aborted = assert.rejects(client.list({ signal: stop.signal }), { name: "NothingHappened", code: "aborted" });
+  stop.abort();
+  assert.ok((await timeOf(aborted)) < 10);
+  assert.equal(await client.count(), 2);
+});
+
+/** Delays the first server until a waiter in the background has left it. */
+async function moveByWaiter(client, before): Promise<void> {
+  before[1] = () => sleep(600);
+  await client.leader("primary").next();
+  before[1] = null;
+}
+
+test("CLIENT 7a: a client lists its own writes when a waiter moves it, and when it returns", async (t) => {
+  const { cluster, warm, before, sent } = await hedgingStage(t);
+  const client = await warm();
+  cluster.intercept(({ from, to, request }) => (from + to === 3 || request.kind === "downloadInstances" ? 900 : "deliver"));
+  await client.put("own/first", "v");
+  await moveByWaiter(client, before);
+  const writtenAt = new Set();
+  for (let count = 1; count < 30; count++) {
+    assert.equal(await client.count({ prefix: "own/" }), count);
+    await sleep(200);
+    await client.put(`own/${count}`, "v");
+    writtenAt.add(sent.at(-1));
+  }
+  assert.deepEqual([...writtenAt], [2, 1]);
+});
+
+test("CLIENT 7a: a watch loses no event when a waiter moves the client", async (t) => {
+  const { warm, before, sent } = await hedgingStage(t);
+  const client = await warm();
+  const events = client.watch({ key: "k", gapFirst: true });
+  await events.next();
+  await moveByWaiter(client, before);
+  await client.put("k", "new");
+  assert.deepEqual([sent.at(-1), (await events.next()).value.event], [2, "put"]);
+});

@@ -215,14 +215,14 @@ test("CLIENT 6: a losing attempt keeps its shared connection only while another 
   await assertWithin(10, client.close());
 });
 
-test("CLIENT 7: by default, writes and local reads stay at a slow server after a hedged read", async (t) => {
+test("CLIENT 7: by default, writes stay at a slow server after a hedged read", async (t) => {
   const { warm, faults, sent } = await hedgingStage(t);
   const client = await warm();
   faults.slow();
   await client.get("k");
   await client.put("new", "v");
+  assert.deepEqual(sent, [1, 2, 1]);
   assert.deepEqual(keysOf(await client.list({ prefix: "new" })), ["new"]);
-  assert.deepEqual(sent, [1, 2, 1, 1]);
 });
 
 test("CLIENT 7 and 8: local reads follow hedged writes, and return only once the first server is fast again", async (t) => {
