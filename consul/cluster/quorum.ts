@@ -28,15 +28,19 @@ export type Quorum = {
   isSuspected(): boolean;
   /** Runs `read`, but rejects as soon as the quorum counts as lost. */
   failFast<T>(read: () => Promise<T>): Promise<T>;
+  /** Runs `read`, but rejects as soon as the quorum is suspected. */
+  unlessSuspected<T>(read: () => Promise<T>): Promise<T>;
 };
 
 export function createQuorum(transport: Transport): Quorum {
   const { endpoints } = transport;
-  const inFlight = new Set<(error: Error) => void>();
+  /** The function that rejects each read, and the condition for that. */
+  const inFlight = new Map<(error: Error) => void, () => boolean>();
   const failures = new Map<string, RequestError>();
   /** Since the last evidence of a quorum, including the current one. */
   let rounds = 0;
   const isLost = (): boolean => rounds > FAILED_ROUNDS_MAX;
+  const isSuspected = (): boolean => rounds > 1;
   const reason = (): Error =>
     mostInformative([...failures.values()]) ?? new Refusal(500, "The gateway reaches no datacenter that has a quorum: see epoxy status");
 
@@ -59,22 +63,25 @@ export function createQuorum(transport: Transport): Quorum {
     }
   }
 
+  function failWhen<T>(mustFail: () => boolean, read: () => Promise<T>): Promise<T> {
+    if (mustFail()) return Promise.reject(reason());
+    return new Promise((resolve, reject) => {
+      inFlight.set(reject, mustFail);
+      void read()
+        .then(resolve, reject)
+        .finally(() => inFlight.delete(reject));
+    });
+  }
+
   return {
     probe(timeoutMs) {
       rounds++;
-      if (isLost()) for (const reject of inFlight) reject(reason());
+      for (const [reject, mustFail] of inFlight) if (mustFail()) reject(reason());
       for (const url of endpoints.order()) void probeEndpoint(url, timeoutMs);
     },
     confirm,
-    isSuspected: () => rounds > 1,
-    failFast(read) {
-      if (isLost()) return Promise.reject(reason());
-      return new Promise((resolve, reject) => {
-        inFlight.add(reject);
-        void read()
-          .then(resolve, reject)
-          .finally(() => inFlight.delete(reject));
-      });
-    },
+    isSuspected,
+    failFast: (read) => failWhen(isLost, read),
+    unlessSuspected: (read) => failWhen(isSuspected, read),
   };
 }

@@ -33,12 +33,18 @@ export function transact<P extends Plan>(epoxy: Epoxy, keys: readonly string[], 
   return commit(epoxy, { keys, decide, complete: (states, mode) => withLiveHolders(epoxy, states, mode, passedMs) }, passedMs);
 }
 
-/** Decides a read-only request on a snapshot of one datacenter. It needs a quorum only if the keys keep changing (step 3d). */
+/** As `transact` for a read-only request, but without a quorum it reads a snapshot of one datacenter (step 3d). */
 export async function transactStale<P extends Plan>(
   epoxy: Epoxy,
   keys: readonly string[],
   decide: Transaction<P>["decide"],
 ): Promise<Committed<P>> {
+  // Local reads come second, because a load balancer could spread them over several datacenters.
+  try {
+    return await epoxy.quorum.unlessSuspected(() => transact(epoxy, keys, decide));
+  } catch (error) {
+    if (!epoxy.quorum.isSuspected()) throw error;
+  }
   for (let attempt = 0; attempt < STALE_ATTEMPTS; attempt++) {
     const servedBy = new Set<string>();
     const collect = () => epoxy.read(keys, "local", TIMEOUT_MS, servedBy);

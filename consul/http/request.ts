@@ -55,7 +55,7 @@ export function onEnd({ raw, request: { socket } }: FastifyReply, then: () => vo
     if (!isEnded) then();
     isEnded = true;
   };
-  if (socket.destroyed) end();
+  if (socket.destroyed || raw.destroyed) end();
   else for (const source of [raw, socket.setMaxListeners(0)]) source.once("close", end);
 }
 

@@ -73,7 +73,7 @@ test("CONSUL 10b: stale reads and transactions are served throughout a partition
   const rounds = await Promise.all(Array.from({ length: 24 }, (_, i) => sleep(i * 500).then(() => readAll(`uncached-${i}`))));
   for (const [i, { summary, tookMs }] of rounds.entries()) {
     assert.match(summary, i > 10 ? /^200 false$/ : /^(200 \w+,?)+$/, `round ${i}`);
-    assert.ok(tookMs < (i > 10 ? 100 : 4_200), `round ${i} took ${tookMs} ms`);
+    assert.ok(tookMs < (i > 10 ? 100 : Math.max(4_200, 5_100 - i * 500)), `round ${i} took ${tookMs} ms`);
   }
   assert.equal((await write).status, 500);
 
@@ -115,7 +115,15 @@ test("CONSUL 10a: lost and slow probes fail no read, even while the watch is sta
 });
 
 test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignores stale", async (t) => {
-  const gateway = await (await consulCluster(t)).gatewayAt(1);
+  const { cluster, gatewayAt } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  // The gateway suspects the quorum, although writes still commit.
+  cluster.intercept(({ request }) => (request.kind === "readIndex" ? "lost" : "deliver"));
+  gateway.beforeEach((text, request) => {
+    if (text.includes(".consul/probe")) request.url += "/unknown";
+    return false;
+  });
+  await sleep(6_000);
   const keys = ["first", "second", "third"];
   const writeAll = (value) =>
     gateway.send(
@@ -136,4 +144,20 @@ test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignor
     json.Results.map(({ KV }) => atob(KV.Value)),
     ["new", "new", "new"],
   );
+});
+
+test("CONSUL 3d: a stale transaction is atomic behind a load balancer for several datacenters", async (t) => {
+  const { cluster, gatewayAt, urlOf } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  const all = (verb, value) => ["first", "second", "third"].map((key) => op(verb, key, value));
+  await gateway.txn(...all("set", "old"));
+  await sleep(100);
+  cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? 200 : "deliver"));
+  await gateway.txn(...all("set", "new"));
+  gateway.beforeEach((text, request) => {
+    if (text.includes('"third"')) request.url = request.url.replace(urlOf(1), urlOf(3));
+    return false;
+  });
+  const { json } = await gateway.send("PUT", "/v1/txn?stale", all("get"));
+  assert.equal(new Set(json.Results.map(({ KV }) => KV.Value)).size, 1);
 });

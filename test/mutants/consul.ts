@@ -246,7 +246,7 @@ export const consul: readonly Mutant[] = [
   mutant(
     "Consul: a read in flight outlasts the quorum",
     "consul/cluster/quorum.ts",
-    "inFlight.add(reject)",
+    "inFlight.set(reject, mustFail)",
     "void 0",
     "consul/partitions: server is up",
   ),
