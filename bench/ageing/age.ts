@@ -1,5 +1,6 @@
 /** Gives a cluster a history through its APIs, and leaves its live keys as they were. */
 import { until } from "../../cli/dev/join.ts";
+import { apiUrl } from "../../cli/dev/layout.ts";
 import { repeat } from "../consul/cluster.ts";
 import { keyOf, value, writeKeys } from "../write-keys.ts";
 import { DELETED_PREFIX, LIVE_KEYS, type Measured, TIMEOUT_MS } from "./cluster.ts";
@@ -27,6 +28,7 @@ export async function age(measured: Measured, { deletes, leases, epochs }: Age):
   };
   await repeat(CLIENTS, (n) => n < leases, useLeases);
   await waitFor(measured, async () => (await client.count({ prefix: "jobs/expired-" })) === 0);
+  await untilPruned(measured);
   const others = (await client.count()) - LIVE_KEYS;
   console.log(`aged to epoch ${(await client.cluster()).epoch}; locks and sessions have left ${others} live keys`);
 }
@@ -50,6 +52,16 @@ async function passEpochs(measured: Measured, epochs: number): Promise<void> {
   }
   await settle(await client.setReplicas({ replicas: members.filter(({ name }) => name === first.name) }));
   await cluster.killDatacenter(place.number);
+}
+
+/** Otherwise the pruning of the last minute's log would be charged to the first measurements. */
+async function untilPruned(measured: Measured): Promise<void> {
+  const { instance } = await measured.client.propose([{ kind: "delete", key: keyOf(DELETED_PREFIX, 0) }]);
+  await waitFor(measured, async () => {
+    const response = await fetch(`${apiUrl(measured.first)}/v1/instances/${instance}`);
+    await response.arrayBuffer();
+    return response.status === 404;
+  });
 }
 
 function waitFor({ scope }: Measured, check: () => Promise<boolean>): Promise<void> {

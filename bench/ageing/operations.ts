@@ -15,8 +15,8 @@ const NATIVE_PATHS = [
   ...LIST_OPTIONS.map((query) => `/v1/kv?prefix=jobs/${query}`),
   "/v1/kv?delimiter=/",
   "/v1/deletions?prefix=jobs/",
-  ...["/v1/leases", "/v1/leases/{lease}", "/v1/instances/{instance}", "/v1/cluster", "/readyz", "/metrics"],
-  ...["session", "overview", "leases", "token-base", "instances/{instance}"].map((path) => `/console/${path}`),
+  ...["/v1/leases", "/v1/leases/{lease}", "/v1/cluster", "/readyz", "/metrics"],
+  ...["session", "overview", "leases", "token-base"].map((path) => `/console/${path}`),
   ...["prefix=jobs/", "search=open", "contains=v"].map((query) => `/console/keys?${query}`),
   ...["key", "key/history", "key/datacenters"].map((path) => `/console/${path}?key={key}`),
   "/v1/backup",
@@ -43,6 +43,11 @@ export async function measureOperations(measured: Measured): Promise<Map<string,
   await untilReady([consulUrl(first)], scope.signal);
 
   for (const [name, call] of await requestsOf(measured)) costs.set(name, await cpuMsPerCall(measured, call));
+  // An instance is pruned after a minute, so each of these routes gets a new one.
+  for (const path of ["/v1/instances", "/console/instances"]) {
+    const { instance } = await measured.client.propose([{ kind: "set", key: keyOf(LIVE_PREFIX, 1), value }]);
+    costs.set(`GET ${path}/{instance}`, await cpuMsPerCall(measured, () => measured.native("GET", `${path}/${instance}`)));
+  }
 
   const place = await cluster.startAnother();
   const join = (): Promise<void> => addAll(first, [place], waiting).then(() => untilSettled(place, "active", [place.name], waiting));
@@ -54,7 +59,6 @@ async function requestsOf({ client, native, gateway }: Measured): Promise<Map<st
     key: KEY,
     lease: JSON.parse((await native("POST", "/v1/leases", `{"ttlMs":${TIMEOUT_MS}}`, JSON_BODY)).text).id,
     session: JSON.parse((await gateway("PUT", "/v1/session/create", '{"TTL":"3600s"}')).text).ID,
-    instance: (await client.propose([{ kind: "set", key: keyOf(LIVE_PREFIX, 1), value }])).instance,
   };
   const fill = (path: string): string => path.replace(/\{(\w+)\}/, (_, name: string) => parameters[name] as string);
   return new Map<string, () => Promise<unknown>>([
