@@ -1,6 +1,5 @@
 /** Gives a cluster a history through its APIs, and leaves its live keys as they were. */
 import { until } from "../../cli/dev/join.ts";
-import { apiUrl } from "../../cli/dev/layout.ts";
 import { repeat } from "../consul/cluster.ts";
 import { keyOf, value, writeKeys } from "../write-keys.ts";
 import { DELETED_PREFIX, LIVE_KEYS, type Measured, TIMEOUT_MS } from "./cluster.ts";
@@ -57,11 +56,7 @@ async function passEpochs(measured: Measured, epochs: number): Promise<void> {
 /** Otherwise the pruning of the last minute's log would be charged to the first measurements. */
 async function untilPruned(measured: Measured): Promise<void> {
   const { instance } = await measured.client.propose([{ kind: "delete", key: keyOf(DELETED_PREFIX, 0) }]);
-  await waitFor(measured, async () => {
-    const response = await fetch(`${apiUrl(measured.first)}/v1/instances/${instance}`);
-    await response.arrayBuffer();
-    return response.status === 404;
-  });
+  await waitFor(measured, async () => (await measured.client.instance(instance)) === null);
 }
 
 function waitFor({ scope }: Measured, check: () => Promise<boolean>): Promise<void> {
