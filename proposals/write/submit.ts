@@ -49,7 +49,8 @@ export type SubmittedBatch = ({ readonly own: Submitted } | { readonly own: null
 type Owner = { readonly slots: Slots; readonly contention: Contention; readonly backpressure: Backpressure };
 
 /**
- * Makes the pre-accept durable here. Waits while the epoch changes. With "separate", requests on contended keys are left out.
+ * Makes the pre-accept durable here. Waits while the epoch changes or no quorum is reachable. With "separate", requests on contended
+ * keys are left out.
  * @throws EpoxyError: nothing was proposed for a request whose `client.id` is null
  */
 export async function submitBatch(
@@ -69,6 +70,11 @@ export async function submitBatch(
       // Another process of this replica may have activated the next epoch, which the next sync would reveal only half a second later. If
       // the store is unreachable, the loop retries.
       await loadIdentity(ctx).catch(ctx.fatal);
+      continue;
+    }
+    // Step 72a: this replica's replies would name the instance, and block the others until they have recovered it.
+    if (!quorumReachable(ctx)) {
+      await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       continue;
     }
     held ??= owner.slots.nextHeld();
