@@ -10,9 +10,14 @@ export function roundTripMs(ctx: Context, id: ReplicaId): number {
   return ctx.health.get(id)?.roundTripMs ?? UNKNOWN_MS;
 }
 
+/** PROPOSAL 72. The replies that a fault has delayed inflate the average, which must not give the peer more time at its next fault. */
+export function healthyRoundTripMs(ctx: Context, id: ReplicaId): number {
+  return Math.min(roundTripMs(ctx, id), Math.min(...(ctx.health.get(id)?.heartbeatsMs ?? [])) + slowQuorumMs(ctx));
+}
+
 /** The round-trip time to the nearest quorum that includes this replica. 0 if too few peers are reachable. */
-export function quorumRoundTripMs(ctx: Context, others: readonly ReplicaId[], quorum: number): number {
-  const roundTrips = others.filter((id) => !suspected(ctx, id)).map((id) => roundTripMs(ctx, id));
+export function quorumRoundTripMs(ctx: Context, others: readonly ReplicaId[], quorum: number, tripMs = roundTripMs): number {
+  const roundTrips = others.filter((id) => !suspected(ctx, id)).map((id) => tripMs(ctx, id));
   return roundTrips.sort((a, b) => a - b)[quorum - 2] ?? 0;
 }
 

@@ -10,12 +10,13 @@ import { busyMs } from "../core/batch-delay.ts";
 import { type Context, currentLink, respondedSince, suspected } from "../core/context.ts";
 import { beyondMs } from "../core/quorum-call.ts";
 import { readInstances } from "../core/read-instances.ts";
-import { otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
+import { healthyRoundTripMs, otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
 import { executeBlockedOn } from "../execution/execute.ts";
 import { lagBehind } from "../sync/catch-up.ts";
 import { type Fetcher, isCommittedHere } from "../sync/fetch.ts";
 import { within } from "../timers.ts";
 import { createHedgeGuard, type HedgeGuard, hasRecentQuorum } from "./hedge-guard.ts";
+import { recoveryMs, type Stuck } from "./recovery-schedule.ts";
 import { isTooLargeToRelay } from "./relay.ts";
 import type { Recovery } from "./sweep.ts";
 
@@ -97,8 +98,7 @@ function delayMs(ctx: Context, owner: ReplicaId): number {
 function decisionMs(ctx: Context, owner: ReplicaId): number {
   const quorumMs = slowQuorumMs(ctx);
   if (owner === ctx.identity.replica?.self) return 3 * quorumMs;
-  // The replies that a fault has delayed inflate the average, which must not give the owner more time at its next fault.
-  const ownerMs = Math.min(roundTripMs(ctx, owner), Math.min(...(ctx.health.get(owner)?.heartbeatsMs ?? [])) + quorumMs);
+  const ownerMs = healthyRoundTripMs(ctx, owner);
   return otherVoters(ctx).length <= 2 ? ownerMs + Math.max(ownerMs / 2, quorumMs) : 2.25 * (ownerMs + quorumMs);
 }
 
@@ -193,16 +193,27 @@ async function readUndecided(ctx: Context, ids: readonly InstanceId[]): Promise<
   return records;
 }
 
-/** @returns whether any of them was not late before */
+/** @returns whether any of them has just become late through its owner's fault, and not that of a recovery */
 function recoverAll(ctx: Context, { recovery, guard }: State, records: readonly (readonly [InstanceId, InstanceRecord | null])[]): boolean {
   if (records.length === 0 || guard.isStalled() || !hasRecentQuorum(ctx)) return false;
-  const isNew = records.some(([id]) => recovery.schedule.stuck.get(id)?.isLate !== true);
+  const isNew = records.some(([id, record]) => recovery.schedule.stuck.get(id)?.isLate !== true && !isPreempted(id, record));
   for (const [id, record] of records) recovery.schedule.recordLate(id, record);
   recovery.recoverDue(
-    records.map(([id]) => id),
+    records.map(([id]) => id).filter((id) => needsNoTurn(ctx, recovery.schedule.stuck.get(id) as Stuck)),
     "hedge",
   );
   return isNew;
+}
+
+function isPreempted(id: InstanceId, record: InstanceRecord | null): boolean {
+  return record !== null && record.ballot.counter > 0 && record.ballot.replica !== ownerOf(id);
+}
+
+/** Steps 74 and 74c. Voters that hedge together all take the same counter, and nothing preempts the highest of them. */
+function needsNoTurn(ctx: Context, { ballot, attempts, bytes, turnStartMs }: Readonly<Stuck>): boolean {
+  if (ballot === null) return attempts === 0;
+  if (ballot.counter > 1 || attempts > 1 || ballot.replica === ctx.identity.replica?.self) return false;
+  return ctx.clock.monotonicMs() - turnStartMs >= 2 * delayMs(ctx, ballot.replica) + recoveryMs(bytes, ctx.limits);
 }
 
 /** Step 74b. Execution names only a few blockers at a time, and each further group would cost another delay. */

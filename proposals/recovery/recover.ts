@@ -12,7 +12,7 @@ import { valueWeight } from "../../protocol/wire/weight.ts";
 import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { beyondMs, quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
-import { quorumRoundTripMs } from "../core/round-trips.ts";
+import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
@@ -87,9 +87,10 @@ export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay:
 async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: boolean): Promise<void> {
   const above = state.ballotsSeen.get(id) ?? null;
   const self = ctx.identity.replica?.self as ReplicaId;
+  const knownCounter = state.schedule.stuck.get(id)?.ballot?.counter ?? 0;
   const { started, record, replica } = await ctx.store.transact((tx) => {
     // Another process may have started a recovery since the record was read.
-    const isTaken = isHedge && (getInstance(tx, id)?.ballot.counter ?? 0) > 0;
+    const isTaken = isHedge && (getInstance(tx, id)?.ballot.counter ?? 0) > knownCounter;
     const started = isTaken ? null : applyStep(tx, startRecovery(tx, { id, self, above }));
     return { started, record: getInstance(tx, id), replica: tx.get("replica", "") };
   });
@@ -117,7 +118,7 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: 
     value: record?.value ?? record?.initPayload ?? null,
   };
   if (record !== null) state.relay.send(record, voters);
-  const ended = (isHedge ? await runWithoutOwner(ctx, state, round) : null) ?? (await runRound(ctx, state, round));
+  const ended = (isHedge && knownCounter === 0 ? await runWithoutOwner(ctx, state, round) : null) ?? (await runRound(ctx, state, round));
   if (ended === null) return;
   if (ended.kind === "committed") await commitValue(ctx, round, ended.value, ended.deps, "recovered");
   else if (ended.kind === "known") await commitReported(ctx, round, ended.value, ended.deps, "recovered");
@@ -130,7 +131,7 @@ async function runWithoutOwner(ctx: Context, state: State, round: Round): Promis
   const others = round.voters.filter((id) => id !== self && id !== ownerOf(round.id) && !suspected(ctx, id));
   if (ownerOf(round.id) === self || others.length + 1 < round.need.slow) return null;
   const transferMs = beyondMs(valueWeight(round.value ?? "nop"), ctx.limits);
-  const timeoutMs = 2 * quorumRoundTripMs(ctx, others, round.need.slow) + ctx.limits.hedgeAfterMs + transferMs;
+  const timeoutMs = 2 * quorumRoundTripMs(ctx, others, round.need.slow, healthyRoundTripMs) + ctx.limits.hedgeAfterMs + transferMs;
   return runRound(ctx, state, { ...round, voters: [self, ...others] }, timeoutMs);
 }
 

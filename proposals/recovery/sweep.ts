@@ -131,15 +131,13 @@ function stuckFor(ctx: Context, state: State, atLeastMs: number): StuckInstance[
   return all.filter(({ sinceMs }) => sinceMs >= atLeastMs).sort((a, b) => b.sinceMs - a.sinceMs);
 }
 
-/** Starts a recovery for each of these undecided instances that it is this process's turn to recover. */
+/** Starts a recovery for each of these undecided instances that it is this process's turn to recover. A hedge needs no turn. */
 function recoverDue(ctx: Context, state: State, undecided: readonly InstanceId[], kind: RecoveryKind = "recovery"): void {
   const { schedule, recoverer, fetcher } = state;
   const { stuck } = schedule;
   const firstSeen = (id: InstanceId) => stuck.get(id)?.firstSeenMs ?? 0;
   for (const id of undecided) if (!stuck.has(id)) schedule.recordUndecided(id, null);
-  // Step 74: the first ballot needs no turn. Voters that hedge together all take counter 1, and nothing preempts the highest of them.
-  const isFirst = (id: InstanceId): boolean => stuck.get(id)?.ballot === null && stuck.get(id)?.attempts === 0;
-  const isDue = kind === "hedge" ? isFirst : schedule.isDue;
+  const isDue = (id: InstanceId): boolean => kind === "hedge" || schedule.isDue(id);
   const due = undecided
     .filter((id) => !recoverer.running.has(id) && isDue(id) && !fetcher.canBeFetched(id, kind === "hedge" ? ownerOf(id) : undefined))
     .sort((a, b) => firstSeen(a) - firstSeen(b) || a - b);

@@ -48,6 +48,14 @@ export const hedging: readonly Mutant[] = [
     "for",
     "proposals/hedge: all blocking instances",
   ),
+  mutant("74c: no hedge follows a failed recovery", HEDGE, "ballot.counter > 1", "true", "proposals/hedge: a hedge takes over"),
+  mutant(
+    "72a: an owner resubmits without a quorum",
+    "proposals/write/submit.ts",
+    "if (!quorumReachable(ctx)) {",
+    "if (false) {",
+    "proposals/hedge: an owner without a quorum",
+  ),
   mutant("75: a process hedges after its pause", GUARD, "nowMs < suspendedUntilMs || ", "", "proposals/hedge: right after a pause"),
   mutant(
     "75: a process hedges with a slow store",

@@ -98,6 +98,30 @@ test("74a: a list does not wait for the sweep if a failed recovery has left a pr
   assert.equal((await cluster.replica(2).instance(instance - 1)).value, "nop");
 });
 
+test("74c: a hedge takes over from a recovery whose coordinator has failed", async (t) => {
+  const { cluster, faults, sent, stall } = await observed(t, { limits: { recoverAfterMs: 1_000 } });
+  await stall();
+  faults.push(({ from, kind }) => from === 3 && kind === "recover" && "replyLost");
+  void codeOf(cluster.replica(3).recover(sent.find(({ kind }) => kind === "preAccept").id, 1_000));
+  await sleep(5);
+  await cluster.process(3).kill();
+  assert.equal(await takesAtMost(3 * HEDGED_MS, cluster.read(2, "k")), "stalled");
+});
+
+test("72a: an owner without a quorum resubmits a write only when it has one again", async (t) => {
+  const { cluster, faults, sent } = await observed(t);
+  faults.push(({ from }) => from === 1 && "lost");
+  const write = codeOf(cluster.propose(1, set("k", "v"), 20_000));
+  await sleep(cluster.limits.quorumLostMs + 100);
+  const proposed = () => [...new Set(sent.filter(({ kind }) => kind === "preAccept").map(({ id }) => id))];
+  const [first] = proposed();
+  await cluster.replica(2).recover(first, 1_000);
+  await sleep(1_000);
+  assert.deepEqual([(await cluster.replica(1).instance(first)).value, proposed()], ["nop", [first]]);
+  faults.length = 0;
+  assert.deepEqual([await write, await cluster.read(2, "k")], ["none", "v"]);
+});
+
 test("72: contended writes without a fault cause no hedge, also with a distant voter", async (t) => {
   const { cluster, faults, count } = await observed(t, { datacenters: 5 });
   faults.push(({ from, to }) => (from === 5 || to === 5 ? 200 : 20));
