@@ -32,8 +32,8 @@ export type Epoxy = {
   reserve(): Reservation;
   /** The endpoint that the next call goes to. */
   preferred(): string | undefined;
-  /** Each key is read on its own. The endpoints that respond are added to `servedBy`. */
-  read(keys: readonly string[], read: ReadMode, timeoutMs?: number, servedBy?: Set<string>): Promise<Stored[]>;
+  /** Each key is read on its own. `servedBy` gets the id of each replica that responds, or null for an older server. */
+  read(keys: readonly string[], read: ReadMode, timeoutMs?: number, servedBy?: Set<string | null>): Promise<Stored[]>;
   readPage<Page extends { readonly entries: unknown }>(paths: Paths, read: ReadMode, timeoutMs: number): Promise<Page>;
   /** Grants a lease that the client does not renew. */
   grant(ttlMs: number): Promise<string>;
@@ -65,10 +65,12 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
     async read(keys, read, timeoutMs, servedBy) {
       const common = get<{ entries: Stored[] }>("/v1/reads", "entries", timeoutMs);
       const take: typeof common.take = (response) => {
-        servedBy?.add(response.endpoint);
+        servedBy?.add(response.headers["epoxy-replica"] ?? null);
         return common.take(response);
       };
-      const routing = { needs: needsOf(read), hedge: read === "local" ? undefined : "read", canMultiplex: true } as const;
+      // A multiplexed response has no headers of its own.
+      const canMultiplex = servedBy === undefined;
+      const routing = { needs: needsOf(read), hedge: read === "local" ? undefined : "read", canMultiplex } as const;
       const reservation = reserve();
       const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
       const parts = Array.from({ length: Math.ceil(keys.length / size) }, async (_, i) => {

@@ -18,7 +18,13 @@ const STALE_ATTEMPTS = 3;
 const PERMANENT = { expectPermanent: true } as unknown as Expect;
 
 /** `view` has the keys as the transaction found them, apart from blind writes. `versions` has the new version of each written key. */
-export type Committed<P> = { readonly plan: P; readonly view: View; readonly versions: ReadonlyMap<string, number> };
+export type Committed<P> = {
+  readonly plan: P;
+  readonly view: View;
+  readonly versions: ReadonlyMap<string, number>;
+  /** Set if `view` is a local snapshot, which no quorum has confirmed. */
+  readonly isStale?: true;
+};
 
 type Transaction<P> = {
   readonly keys: readonly string[];
@@ -39,20 +45,22 @@ export async function transactStale<P extends Plan>(
   keys: readonly string[],
   decide: Transaction<P>["decide"],
 ): Promise<Committed<P>> {
-  // Local reads come second, because a load balancer could spread them over several datacenters.
+  // Local reads come second, so that a client sees its own writes through any gateway while there is a quorum.
   try {
     return await epoxy.quorum.unlessSuspected(() => transact(epoxy, keys, decide));
   } catch (error) {
     if (!epoxy.quorum.isSuspected()) throw error;
   }
   for (let attempt = 0; attempt < STALE_ATTEMPTS; attempt++) {
-    const servedBy = new Set<string>();
+    const servedBy = new Set<string | null>();
     const collect = () => epoxy.read(keys, "local", TIMEOUT_MS, servedBy);
     const versions = (await collect()).map(({ version }) => version);
     const states = await collect();
+    // An endpoint may be a load balancer for several datacenters, so only a replica's id identifies one.
+    if (servedBy.has(null)) break;
     if (servedBy.size > 1 || states.some(({ version }, i) => version !== versions[i])) continue;
     const view = viewOf(states);
-    return { plan: decide(view), view, versions: new Map() };
+    return { plan: decide(view), view, versions: new Map(), isStale: true };
   }
   return transact(epoxy, keys, decide);
 }

@@ -48,8 +48,8 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   // The limit leaves room for base64 and for the keys.
   app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
     const [operations, parameters] = [parseTransaction(bodyOf(request)), parametersOf(request)];
-    const isStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
-    const { errors, pairs } = await execute(deps, reply, operations, isStale ? transactStale : transact);
+    const allowsStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
+    const { errors, pairs, isStale } = await execute(deps, reply, operations, allowsStale ? transactStale : transact);
     withQueryHeaders(deps, reply, isStale);
     if (errors.length > 0) return sendJson(reply.code(409), { Results: null, Errors: errors });
     return sendJson(reply, { Results: pairs.map((KV) => ({ KV })), Errors: null });
@@ -158,6 +158,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
     plan,
     view: found,
     versions,
+    isStale = false,
   } = await run(epoxy, keysOf(operations), (view) => {
     for (const { verb, session } of operations)
       if (session !== null && verb !== "check-session") checkSessionAccess(permissions, view(SESSIONS + session));
@@ -177,7 +178,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
     const shown = verb.startsWith("get") ? item : { ...item, value: EMPTY.value };
     return pairOf(key, shown, index ?? keyIndex(tokenBase, versions.get(key) ?? 0));
   });
-  return { errors: plan.errors, pairs };
+  return { errors: plan.errors, pairs, isStale };
 }
 
 function pairOf(Key: string, { value, flags, lockIndex, session }: ConsulValue, index: number): object {

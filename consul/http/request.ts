@@ -75,8 +75,9 @@ export function sendJson(reply: FastifyReply, value: unknown): FastifyReply {
 }
 
 /** Consul's clients require these headers on every read, including a 404. */
-export function withQueryHeaders({ changes }: RouteDeps, reply: FastifyReply, isStale: boolean): FastifyReply {
-  const [hasQuorum, lastContactMs] = isStale ? [changes.isFresh(), changes.ageMs()] : [true, 0];
+export function withQueryHeaders({ changes, epoxy }: RouteDeps, reply: FastifyReply, isStale: boolean): FastifyReply {
+  // The watch alone does not show a lost quorum: it is also not fresh just after the gateway starts.
+  const [hasQuorum, lastContactMs] = isStale ? [changes.isFresh() || !epoxy.quorum.isSuspected(), changes.ageMs()] : [true, 0];
   // Fastify would write the names in lower case, and shell scripts match them as Consul spells them.
   reply.raw.setHeader("X-Consul-KnownLeader", `${hasQuorum}`).setHeader("X-Consul-LastContact", lastContactMs);
   return reply;

@@ -15,7 +15,7 @@ import { timeoutOf } from "../http/request-headers.ts";
 import { maxAgeOf, readBounded, type Served } from "./max-age.ts";
 import { costOf, readModeOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
-import { ReadsBody, ReadsResponse } from "./schemas/keys.ts";
+import { ReadsBody, ReadsResponse, readsResponses } from "./schemas/keys.ts";
 
 type Reads = { readonly keys: readonly Key[]; readonly mode: ReadMode; readonly maxAgeMs: number | null };
 type ReadKey = (key: Key, timeoutMs: number, throttle: Throttle) => Promise<KeyState | null>;
@@ -34,12 +34,18 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
         headers: TimeoutHeaders,
         body: ReadsBody,
         response: { 200: ReadsResponse },
+        documented: { response: readsResponses },
       },
       // The schemas only document, as for proposals.
       validatorCompiler: () => () => true,
       serializerCompiler: () => JSON.stringify,
     },
-    async (request) => (await readKeys(deps, admission, request)).body(),
+    async (request, reply) => {
+      const { body } = await readKeys(deps, admission, request);
+      const { self } = deps.replica.report();
+      if (self !== null) reply.header("epoxy-replica", self);
+      return body();
+    },
   );
 }
 

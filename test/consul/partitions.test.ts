@@ -146,18 +146,66 @@ test("CONSUL 3d: a stale transaction reads a snapshot, and one that writes ignor
   );
 });
 
-test("CONSUL 3d: a stale transaction is atomic behind a load balancer for several datacenters", async (t) => {
+const onAllKeys = (verb, value = "") => ["p/first", "p/second", "p/third"].map((key) => op(verb, key, value));
+const valuesOf = ({ json }) => json?.Results.map(({ KV }) => atob(KV.Value));
+const stalenessOf = ({ headers }) => [headers["x-consul-knownleader"], Number(headers["x-consul-lastcontact"])];
+
+test("CONSUL 3d and 7: stale transactions and prefix reads are atomic behind a load balancer for several datacenters", async (t) => {
   const { cluster, gatewayAt, urlOf } = await consulCluster(t);
   const gateway = await gatewayAt(1);
-  const all = (verb, value) => ["first", "second", "third"].map((key) => op(verb, key, value));
-  await gateway.txn(...all("set", "old"));
+  await gateway.txn(...onAllKeys("set", "old"));
   await sleep(100);
-  cluster.intercept(({ from, to }) => (from === 3 || to === 3 ? 200 : "deliver"));
-  await gateway.txn(...all("set", "new"));
-  gateway.beforeEach((text, request) => {
-    if (text.includes('"third"')) request.url = request.url.replace(urlOf(1), urlOf(3));
-    return false;
+  cluster.isolate(3);
+  await gateway.txn(...onAllKeys("set", "new"));
+  const routeToLagging = (pattern) =>
+    gateway.beforeEach((text, request) => {
+      if (pattern.test(text)) request.url = request.url.replace(urlOf(1), urlOf(3));
+      return false;
+    });
+  const read = () => gateway.send("PUT", "/v1/txn?stale", onAllKeys("get"));
+  routeToLagging(/reads.*"p\/third"|collect.*cursor/);
+  assert.deepEqual(valuesOf(await read()), ["new", "new", "new"]);
+
+  cluster.isolate(1);
+  await sleep(6_000);
+  const spread = await read();
+  assert.equal(spread.status, 500, `it read ${valuesOf(spread)}`);
+  cluster.limits.pageBytesMax = 1;
+  assert.equal((await gateway.get("p/?recurse&stale")).status, 500);
+
+  routeToLagging(/reads/);
+  assert.deepEqual(valuesOf(await read()), ["old", "old", "old"]);
+});
+
+test("CONSUL 3d: a stale transaction needs a quorum if the server does not name its replica", async (t) => {
+  const { cluster, gatewayAt, servers } = await consulCluster(t);
+  servers[0].app.server.prependListener("request", (_request, response) => {
+    const writeHead = response.writeHead.bind(response);
+    response.writeHead = (status, { "epoxy-replica": _, ...older } = {}) => writeHead(status, older);
   });
-  const { json } = await gateway.send("PUT", "/v1/txn?stale", all("get"));
-  assert.equal(new Set(json.Results.map(({ KV }) => KV.Value)).size, 1);
+  const gateway = await gatewayAt(1);
+  await gateway.txn(...onAllKeys("set", "v"));
+  const read = () => gateway.send("PUT", "/v1/txn?stale", onAllKeys("get"));
+  assert.deepEqual(valuesOf(await read()), ["v", "v", "v"]);
+  cluster.isolate(1);
+  await sleep(6_000);
+  assert.deepEqual([(await read()).status, (await gateway.get("p/first?stale")).status], [500, 200]);
+});
+
+test("CONSUL 10b: with a quorum, stale requests report a leader, and only local ones report staleness", async (t) => {
+  const { cluster, gatewayAt } = await consulCluster(t);
+  const gateway = await gatewayAt(1);
+  await gateway.txn(...onAllKeys("set"));
+  cluster.intercept(() => 200);
+  for (let i = 0; i < 12; i++) {
+    assert.deepEqual(stalenessOf(await gateway.send("PUT", "/v1/txn?stale", onAllKeys("get"))), ["true", 0]);
+    const [hasLeader, ageMs] = stalenessOf(await gateway.get("p/first?stale"));
+    assert.ok(hasLeader === "true" && ageMs < 1_500, `${hasLeader}, ${ageMs} ms`);
+  }
+
+  // Only the watch's read barrier is lost.
+  cluster.intercept(({ request }) => (request.kind === "readIndex" && request.footprints.length === 0 ? "lost" : "deliver"));
+  await sleep(6_000);
+  const [hasLeader, ageMs] = stalenessOf(await gateway.get("p/first?stale"));
+  assert.ok(hasLeader === "true" && ageMs > 5_000, `${hasLeader}, ${ageMs} ms`);
 });

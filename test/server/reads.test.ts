@@ -34,6 +34,7 @@ test("entries come in the requested order, and an absent key has its version", a
       { key: "a//b", value: "1", version: 1 },
     ],
   });
+  assert.equal(response.headers["epoxy-replica"], `${replica.report().self}`);
   assert.deepEqual(replica.proposed, [], "a read logs nothing");
 });
 
