@@ -18,6 +18,8 @@ export const TIMEOUT_MS = 7_000;
 const KEYS_PER_READ = 3;
 /** The record of a session has a few kilobytes at most. */
 const SESSIONS_PER_READ = 64;
+/** Without multiplexing, each request in flight takes a connection. */
+const CONNECTIONS_PER_READ = 8;
 
 export type ReadMode = "local" | "linearizable";
 /** `olderPath` is for a server that does not know `path`. */
@@ -73,12 +75,15 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       const routing = { needs: needsOf(read), hedge: read === "local" ? undefined : "read", canMultiplex } as const;
       const reservation = reserve();
       const size = keys.every((key) => key.startsWith(SESSIONS)) ? SESSIONS_PER_READ : KEYS_PER_READ;
-      const parts = Array.from({ length: Math.ceil(keys.length / size) }, async (_, i) => {
+      const parts: Promise<Stored[]>[] = [];
+      const readPart = async (i: number) => {
+        if (!canMultiplex) await parts[i - CONNECTIONS_PER_READ];
         const body = jsonBody({ keys: keys.slice(i * size, (i + 1) * size), read });
         const { entries } = await call(transports[read], { ...common, ...body, ...routing, take, method: "POST" });
         reservation.add(entries, sizeOf(entries));
         return entries;
-      });
+      };
+      for (let i = 0; i * size < keys.length; i++) parts.push(readPart(i));
       // After a failure the other parts still arrive, and must be counted.
       void Promise.allSettled(parts).then(reservation.release);
       return (await Promise.all(parts)).flat();

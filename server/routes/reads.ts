@@ -42,8 +42,7 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
     },
     async (request, reply) => {
       const { body } = await readKeys(deps, admission, request);
-      const { self } = deps.replica.report();
-      if (self !== null) reply.header("epoxy-replica", self);
+      reply.header("epoxy-replica", deps.replica.header(0).from);
       return body();
     },
   );

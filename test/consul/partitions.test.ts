@@ -175,6 +175,16 @@ test("CONSUL 3d and 7: stale transactions and prefix reads are atomic behind a l
 
   routeToLagging(/reads/);
   assert.deepEqual(valuesOf(await read()), ["old", "old", "old"]);
+
+  let [inFlight, peak] = [0, 0];
+  gateway.beforeEach((text) => {
+    if (!/reads.*"local"/.test(text)) return false;
+    peak = Math.max(peak, ++inFlight);
+    return sleep(5).then(() => inFlight--);
+  });
+  const largest = Array.from({ length: 128 }, (_, i) => op("get-or-empty", `p/${i}`));
+  assert.equal((await gateway.send("PUT", "/v1/txn?stale", largest)).json.Results.length, 128);
+  assert.equal(peak, 8, "the largest transaction takes only a few connections");
 });
 
 test("CONSUL 3d: a stale transaction needs a quorum if the server does not name its replica", async (t) => {
