@@ -65,6 +65,7 @@ export const METRICS = {
     type: "counter",
     help: "Fetches and recoveries that this process began because an instance blocked others and its owner was slow or unreachable.",
     labels: ["kind"],
+    known: [{ kind: "fetch" }, { kind: "recovery" }],
   },
   epoxy_instances_dropped_total: {
     type: "counter",

@@ -77,6 +77,7 @@ test("a histogram has the Prometheus format; a metric that is not in the table i
     'epoxy_http_request_seconds_count{method="PUT",route="r"} 3',
     'epoxy_commits_total{path="fast"} 3',
     "epoxy_recoveries_total 0",
+    'epoxy_hedges_total{kind="fetch"} 0',
     "epoxy_batch_entries_count 0",
     'epoxy_meter_unknown_total{name="epoxy_commits_total"} 5',
     'epoxy_meter_unknown_total{name="epoxy_recoveries_total"} 1',
