@@ -40,6 +40,11 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => void | Promise<vo
     drop(scene, (_, elapsedMs) => elapsedMs < OUTAGE_MS);
     await pause(scene.world, OUTAGE_MS);
   },
+  async "second-outage"(scene) {
+    await FAULTS.return?.(scene);
+    await pause(scene.world, 2_500);
+    freeze(scene, FOR_EVER_MS);
+  },
   "cpu-all": (scene) => loadCpus(scene, scene.cluster.datacenters, 1.3),
   "stores-100": ({ cluster }) => slowStores(cluster.datacenters, 100),
   large(scene) {
