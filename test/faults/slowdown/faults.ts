@@ -35,7 +35,8 @@ export const FAULTS: Readonly<Record<string, (scene: Scene) => void | Promise<vo
   "store-hangs": ({ bad }) => slowStores([bad], Number.POSITIVE_INFINITY),
   "cpu-one": (scene) => loadCpus(scene, [scene.bad], 2.5),
   pauses: (scene) => repeat(scene, 2_000, () => freeze(scene, 1_000)),
-  restart: (scene) => void restart(scene),
+  // As a measured request, the restart keeps a short cell running, and fails it if the region does not resume.
+  restart: (scene) => scene.measure("own restart", scene.bad, restart(scene)),
   async return(scene) {
     drop(scene, (_, elapsedMs) => elapsedMs < OUTAGE_MS);
     await pause(scene.world, OUTAGE_MS);
@@ -78,7 +79,7 @@ function repeat(scene: Scene, everyMs: number, act: () => void): void {
   scene.world.schedule.after(everyMs, () => repeat(scene, everyMs, act));
 }
 
-/** A graceful shutdown, and a start 2 s later. */
+/** A graceful shutdown, a start 2 s later, and a write at each server once all are ready. */
 async function restart(scene: Scene): Promise<void> {
   const { world, cluster, bad } = scene;
   const servers = running(bad);
@@ -92,4 +93,5 @@ async function restart(scene: Scene): Promise<void> {
   do await pause(world, 50);
   while (running(bad).some(({ replica }) => replica.report().problems.length > 0));
   scene.isDraining = false;
+  await Promise.all(servers.map((_, n) => write(scene, bad, n, SHARED_KEY)));
 }
