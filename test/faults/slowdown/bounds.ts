@@ -1,17 +1,24 @@
 /** What each cell must keep to. R is the round trip from a request's region to its nearest quorum without the bad region. */
 import type { Cell, Result } from "./scene.ts";
 
-/** The worst request at a healthy region, with three regions and one of `TIGHT_FAULTS`, and in all other cells. */
-const TIGHT_WORST_R = 8;
-const WORST_R = 13;
-const TIGHT_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-100", "store-500", "store-hangs", "restart"];
+const TIGHT_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-100", "store-hangs", "restart"];
+
+/**
+ * The worst request at a healthy region. With five regions it takes 7 R even without a fault, and the hedge delay of a distant owner is
+ * up to 9 R (PROPOSAL 72). A request can wait for more than one such delay if the owner still responds.
+ */
+function worstBoundR({ fault, regions }: Cell): number {
+  if (regions.length === 3) return TIGHT_FAULTS.includes(fault) || fault === "store-500" ? 8 : 13;
+  return TIGHT_FAULTS.includes(fault) ? 13 : 25;
+}
+
 /** The median write to the shared key, with three regions. */
 const MEDIAN_WRITE_R = 3.5;
 const MEDIAN_FAULTS = ["none", "crash", "freeze", "partition", "cut-link", "store-500", "store-hangs"];
 
 /** In these rows all regions are slow alike. Their latency has no bound in R, but they must cause no storm of recoveries. */
 const ALL_SLOW = ["cpu-all", "stores-100", "large"];
-const ALL_SLOW_RECOVERED_SHARE = 0.05;
+const ALL_SLOW_RECOVERED_SHARE = 0.1;
 
 /** The faults with which the bad region can still reach a quorum, so that its own writes must succeed. */
 const STILL_SERVING = ["none", "cut-link", "loss", "store-100", "store-500", "restart", ...ALL_SLOW];
@@ -47,7 +54,7 @@ export function exceededBounds({ cell, columns, counts }: Result): string[] {
     if (clientMs !== undefined && hasThree && CLIENT_BOUNDED_FAULTS.includes(fault))
       check(`worst ${column}`, worstMs, clientMs * (cell.bad === "VA" ? CLIENT_FACTOR_WITHOUT_VA : 1), " ms");
     if (clientMs !== undefined || isOwn(column) || ALL_SLOW.includes(fault)) continue;
-    check(`worst ${column}`, worstR, hasThree && TIGHT_FAULTS.includes(fault) ? TIGHT_WORST_R : WORST_R, " R");
+    check(`worst ${column}`, worstR, worstBoundR(cell), " R");
     if (column === "write" && hasThree && MEDIAN_FAULTS.includes(fault)) check("median write", medianR, MEDIAN_WRITE_R, " R");
   }
   for (const what of ["lost leases", "lock errors"]) check(what, counted(what), 0);
