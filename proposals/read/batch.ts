@@ -44,15 +44,19 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
   const queue: Queued[] = [];
   const load = noLoad();
   /** Keys that would cost a whole batch a second query, and how many more queries each gets alone. The oldest are first. */
-  const contended = new Map<Key, number>();
+  const contended = new Map<Key, { readonly left: number; readonly untilMs: number }>();
   let isSending = false;
 
   async function queryAlone(key: Key, deadlineMs: number): Promise<Index> {
     const index = await parts.queryReadIndex([key], deadlineMs);
-    const left = index.ids.every(parts.isExecuted) ? (contended.get(key) ?? 0) - 1 : QUIET_QUERIES;
+    const left = index.ids.every(parts.isExecuted) ? (contended.get(key)?.left ?? 0) - 1 : QUIET_QUERIES;
     contended.delete(key);
-    if (left > 0) contended.set(key, left);
-    if (contended.size > limits.contendedKeysMax) contended.delete(contended.keys().next().value as Key);
+    const nowMs = clock.monotonicMs();
+    if (left > 0) contended.set(key, { left, untilMs: nowMs + limits.contendedMs });
+    for (const [oldest, { untilMs }] of contended) {
+      if (untilMs > nowMs && contended.size <= limits.contendedKeysMax) break;
+      contended.delete(oldest);
+    }
     return index;
   }
 
