@@ -39,7 +39,7 @@ export const hedging: readonly Mutant[] = [
     HEDGE,
     "? Infinity : beyondMs",
     "? 0 : beyondMs",
-    "proposals/hedge: the writes of a region that is near",
+    "proposals/hedge: an unknown payload is left",
   ),
   mutant(
     "74b: instances that block nothing are hedged",
