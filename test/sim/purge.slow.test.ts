@@ -95,10 +95,12 @@ test("purge days keep advancing after the clocks were briefly a year ahead", () 
       for (const datacenter of stage.cluster.datacenters) datacenter.wallSkewMs += hours * HOUR_MS;
     };
     turnClocks(365 * 24);
-    await stage.pass(3_000);
+    // Long enough to close the hours of a purge day, so that one is due.
+    await stage.pass(10_000);
     turnClocks(-365 * 24);
     const day = stage.day();
-    for (let hour = 0; hour < 30; hour++) {
+    // The clocks must first reach the hours that were closed early.
+    for (let hour = 0; hour < 60; hour++) {
       turnClocks(1);
       await stage.pass(1_000);
     }
