@@ -40,7 +40,10 @@ for (const prefix of ["", "job", "jobs", "jobs/"]) {
 test("CONSUL 8: a busy list does not wait for a stuck write of another tool", async (t) => {
   const { cluster, gatewayAt } = await consulCluster(t);
   const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
-  cluster.intercept(({ from, request }) => (from === 2 && request.kind === "preAccept" ? "replyLost" : "deliver"));
+  // A hedge must not finish the write either.
+  cluster.intercept(({ from, request: { kind } }) =>
+    (from === 2 && kind === "preAccept") || kind === "recover" ? "replyLost" : "deliver",
+  );
   const stuck = two.put("traefik/route");
   await sleep(100);
   one.before(/linearizable.*summary/, () => one.put("jobs/a"));
