@@ -6,6 +6,7 @@
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { InstanceId, Key } from "../../protocol/types.ts";
 import { batchDelay, endDelayIfComplete, noLoad, requestFinished, requestStarted } from "../core/batch-delay.ts";
+import { evictOldest } from "../core/expiry.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Index } from "./read-index.ts";
@@ -53,10 +54,7 @@ export function createReadIndexBatcher(parts: Dependencies): ReadIndexBatcher {
     contended.delete(key);
     const nowMs = clock.monotonicMs();
     if (left > 0) contended.set(key, { left, untilMs: nowMs + limits.contendedMs });
-    for (const [oldest, { untilMs }] of contended) {
-      if (untilMs > nowMs && contended.size <= limits.contendedKeysMax) break;
-      contended.delete(oldest);
-    }
+    evictOldest(contended, nowMs, limits.contendedKeysMax);
     return index;
   }
 

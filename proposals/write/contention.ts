@@ -6,6 +6,7 @@ import { accessesConflict, footprints, isBucketFootprint } from "../../protocol/
 import { sameDeps } from "../../protocol/deps.ts";
 import type { Access, Deps, Footprint, InstanceId, Payload, View } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
+import { evictOldest } from "../core/expiry.ts";
 
 export type Conflicts = {
   /** The footprints on which an unexecuted instance conflicts, or which recently caused a slow path. */
@@ -47,10 +48,7 @@ export function createContention({ clock, limits, executed }: Pick<Context, "clo
         marks.delete(footprint);
         marks.set(footprint, { id, causes, untilMs: nowMs + limits.contendedMs, contendedUntilMs });
       }
-      for (const [oldest, { untilMs }] of marks) {
-        if (untilMs > nowMs && marks.size <= limits.contendedKeysMax) return;
-        marks.delete(oldest);
-      }
+      evictOldest(marks, nowMs, limits.contendedKeysMax);
     },
     conflictsOf(view, payload, self) {
       const nowMs = clock.monotonicMs();
