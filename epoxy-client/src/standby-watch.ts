@@ -22,6 +22,8 @@ type Waiter = {
 
 /** Servers limit their watchers, so a client with very many waiters must not double its share. */
 const standbysMax = 32;
+/** A prefix can have any number of keys. An evicted version costs at most one more read. */
+const versionsMax = 1_000;
 const retryMs = { first: 500, cap: 10_000 };
 
 export function startStandby(transport: Transport, { url, key, isPrefix, readKey, leave }: Waiter): Standby {
@@ -29,7 +31,10 @@ export function startStandby(transport: Transport, { url, key, isPrefix, readKey
   const stopping = new AbortController();
   const { signal } = stopping;
   const versions = new Map<string, number>();
-  const onDelivered: Standby["onDelivered"] = ({ key, version }) => void versions.set(JSON.stringify(key), version);
+  const onDelivered: Standby["onDelivered"] = ({ key, version }) => {
+    if (versions.size >= versionsMax) versions.clear();
+    versions.set(JSON.stringify(key), version);
+  };
 
   async function watchAt(other: string): Promise<void> {
     // A refused standby says nothing about the requests that the endpoint can serve.
