@@ -4,6 +4,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
+import { quorumReachable } from "../core/reachable.ts";
 
 /** Whether the epoch of this replica is ending, so that no new instance may begin in it. */
 export function isClosing(ctx: Context): boolean {
@@ -21,6 +22,12 @@ export function nothingProposed(ctx: Context, { heldBy, ...options }: ErrorOptio
     // Not 429: the instance may be stuck only here, so the client should fail over, and not throttle its writes to other keys.
     return new EpoxyError("notReady", `${why}: try again, or use another datacenter; nothing was proposed`);
   }
+  // Step 72a. A server whose store hangs sends no heartbeats either, so this cannot tell the two apart.
+  if (options.cause === undefined && !quorumReachable(ctx))
+    return new EpoxyError(
+      "notReady",
+      "too few datacenters responded, or this replica's store did not respond in time; nothing was proposed",
+    );
   return new EpoxyError("notReady", "this replica's store did not respond in time; nothing was proposed", {}, options);
 }
 
