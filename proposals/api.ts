@@ -239,6 +239,8 @@ export type Replica = {
   handle(envelope: RequestEnvelope): Promise<ReplyEnvelope>;
   /** Why `handle` refuses this sender: it was removed, for example, or is in another cluster. null: it does not. */
   refusal(sender: Sender): string | null;
+  /** Whether peers should reconnect, to reach another server of this datacenter (PROPOSAL 77b). */
+  isBackingOff(): boolean;
   instance(id: InstanceId): Promise<InstanceRecord | null>;
   /** Recovers the instance now, without waiting for this replica's turn. @throws EpoxyError noQuorum, notReady, notFound, outcomeUnknown */
   recover(id: InstanceId, timeoutMs: number): Promise<InstanceRecord>;

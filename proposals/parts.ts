@@ -39,6 +39,7 @@ import { queryReadIndex } from "./read/read-index.ts";
 import { createHedger, type Hedger } from "./recovery/hedge.ts";
 import { createRelay, type Relay } from "./recovery/relay.ts";
 import { createRecovery, type Recovery } from "./recovery/sweep.ts";
+import { type Backoff, createBackoff } from "./sync/backoff.ts";
 import { createFetcher, type Fetcher } from "./sync/fetch.ts";
 import { createMedianClock } from "./sync/median-clock.ts";
 import { createPruneStep } from "./sync/prune.ts";
@@ -74,6 +75,7 @@ export type Parts = {
   readonly frozenEpoch: FrozenEpochMonitor;
   readonly peerCounters: PeerCounters;
   readonly heartbeats: ProcessHeartbeats;
+  readonly backoff: Backoff;
   readonly tombstoneCounter: TombstoneCounter;
   readonly purgeTombstones: () => Promise<void>;
   readonly advanceProgress: () => Promise<void>;
@@ -91,11 +93,14 @@ type Leases = {
 export function createParts(ports: Ports, options: ProcessOptions): Parts {
   const ctx: Context = createContext(ports, options, {
     onExecuted: (change) => leases.watch.onExecuted(change),
-    handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay }, request),
+    handleLocally: (request) => handleLocally(ctx, { syncer, logBound, relay, backoff }, request),
     enterNewestEpoch: () => enterNewestEpoch(),
     peerLacks: (peer, id) => fetcher.lacks(peer, id),
+    isBackingOff: () => backoff.current() !== null,
   });
 
+  const heartbeats = createProcessHeartbeats(ctx);
+  const backoff = createBackoff(ctx, heartbeats);
   const medianClock = createMedianClock(ctx);
   const syncer = createSyncer(ctx, medianClock);
   const fetcher = createFetcher(ctx);
@@ -135,7 +140,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     logBound,
     frozenEpoch: createFrozenEpochMonitor(ctx),
     peerCounters: createPeerCounters(ctx),
-    heartbeats: createProcessHeartbeats(ctx),
+    heartbeats,
+    backoff,
     tombstoneCounter: createTombstoneCounter(ctx),
     purgeTombstones: createPurgeStep(ctx, { propose, reader, closedHours }),
     advanceProgress: createProgressStep(ctx, { openColumns: recovery.openColumns, advertisedFloor: syncer.advertisedFloor }),

@@ -36,11 +36,17 @@ import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot
 import { readLocal } from "./read/local.ts";
 import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
-import { committedIn } from "./sync/catch-up.ts";
+import type { Backoff } from "./sync/backoff.ts";
+import { BACKING_OFF, committedIn } from "./sync/catch-up.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
 
-type Dependencies = { readonly syncer: Syncer; readonly logBound: Pick<LogBound, "dropsCommit">; readonly relay: Relay };
+type Dependencies = {
+  readonly syncer: Syncer;
+  readonly logBound: Pick<LogBound, "dropsCommit">;
+  readonly relay: Relay;
+  readonly backoff: Pick<Backoff, "refuses">;
+};
 
 export async function handleEnvelope(ctx: Context, parts: Dependencies, envelope: RequestEnvelope): Promise<ReplyEnvelope> {
   const { header } = envelope;
@@ -102,6 +108,7 @@ function checkSender(ctx: Context, header: Sender): PeerReply | null {
 }
 
 async function dispatchSafely(ctx: Context, parts: Dependencies, request: PeerRequest, header: RequestHeader): Promise<PeerReply> {
+  if (parts.backoff.refuses(request)) return { kind: "refused", code: "notReady", message: BACKING_OFF };
   try {
     return await dispatch(ctx, parts, request, header);
   } catch (error) {

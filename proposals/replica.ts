@@ -33,7 +33,7 @@ import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
 import { awaitAllWrites, list } from "./read/list.ts";
 import { assignIncarnation, markUnverified } from "./recovery/storage-check.ts";
-import { catchingUp, farBehind, highestKnown, lagBehind, lagOf } from "./sync/catch-up.ts";
+import { catchingUp, highestKnown, lagBehind, lagOf, whyNotServing } from "./sync/catch-up.ts";
 import { within } from "./timers.ts";
 
 export type ReplicaOptions = ProcessOptions & {
@@ -61,6 +61,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     time: parts.timestamps.forResponses,
     handle: (envelope) => handleEnvelope(ctx, parts, envelope),
     refusal: (sender) => refusalOf(ctx, sender),
+    isBackingOff: ctx.isBackingOff,
     instance: async (id) => (await ctx.store.read("instance", [instanceName(id)]))[0] ?? null,
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
     report: () => report(parts),
@@ -146,7 +147,7 @@ function report(parts: Parts): ReplicaReport {
   if (status !== "active") problems.push(statusProblem(status), ...(corruption === null ? [] : [corruption]));
   else if (suspension !== null) problems.push(suspension);
   else if (!quorum) problems.push(`only ${voters.filter((id) => !suspected(ctx, id)).length} of ${voters.length} voters can be reached`);
-  const lag = farBehind(ctx) ?? (problems.length === 0 && !isForming(chain) ? catchingUp(ctx) : null);
+  const lag = whyNotServing(ctx) ?? (problems.length === 0 && !isForming(chain) ? catchingUp(ctx) : null);
   if (lag !== null) problems.push(lag);
   const forming = isForming(chain);
   if (forming && status === "active") problems.push(formingProblem(chain));

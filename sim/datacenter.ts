@@ -145,6 +145,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
       count: (name, labels) => {
         if (name === "epoxy_commits_total") world.coverage.count("commit", labels?.["path"] ?? "");
         if (name === "epoxy_hedges_total") world.coverage.count("hedge", labels?.["kind"] ?? "");
+        if (name === "epoxy_contention_backoffs_total") world.coverage.count("outage", "a server backed off");
         if (name === "epoxy_log_truncations_total") world.coverage.count("outage", "epoch ended");
       },
       observe: () => {},
@@ -152,7 +153,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
   };
   const replica = createReplica(ports, {
     build: "sim",
-    processName: name,
+    processName: `${role} ${name}`,
     loops: role === "server" ? "all" : "sync",
     onFatal: (error) => violate(world, "assert", error.message),
   });

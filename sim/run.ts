@@ -120,6 +120,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     hoursPass: plan.faults.hours > 0,
     daysPass: plan.workload.purgesTombstones,
     hasLoad: plan.load !== null,
+    servers: plan.servers,
   });
   const upgrade = planUpgrade(world, plan.workload.purgesTombstones);
   try {

@@ -47,6 +47,17 @@ const PAGE_CHANCE = 0.1;
 const MIXED_COMMITS = { shortCommitBytesMin: 48 } as const;
 const MIXED_COMMITS_CHANCE = 0.25;
 
+/** In some runs a server backs off after a single conflict, since few workloads starve it for seconds. */
+export const EAGER_BACKOFF = {
+  processHeartbeatMs: 1_000,
+  starvedMin: 1,
+  starvedAfterMs: 0,
+  backoffMsMin: 1_000,
+  backoffIdleMs: 1_000,
+  backoffRefusalsMax: 3,
+} as const;
+export const EAGER_BACKOFF_CHANCE = 0.3;
+
 /** In low-bandwidth runs, values have kilobytes instead of a megabyte, so the size limits are divided by this factor. */
 const SMALL = 256;
 const SIZES = ["requestBytesMax", "batchBytesMax", "pageBytesMax", "fetchBytesMax", "recoveriesBytesMax"] as const;
@@ -58,12 +69,13 @@ type Tuning = {
   readonly hoursPass?: boolean;
   readonly daysPass?: boolean;
   readonly hasLoad?: boolean;
+  readonly servers?: number;
 };
 
 /** Sets the limits of a world; without an rng every page is as in a server. @returns a function that restores the stack trace limit */
 export function tune(
   { limits }: World,
-  { rng, keepsStacks, isLowBandwidth = false, hoursPass = false, daysPass = false, hasLoad = false }: Tuning,
+  { rng, keepsStacks, isLowBandwidth = false, hoursPass = false, daysPass = false, hasLoad = false, servers = 1 }: Tuning,
 ): () => void {
   const { stackTraceLimit } = Error;
   const pages = rng === null ? [] : PAGES.filter(() => rng.chance(PAGE_CHANCE)).map((name) => [name, rng.between(3, 12)]);
@@ -71,6 +83,7 @@ export function tune(
   Object.assign(limits, LIMITS, hoursPass ? HOURLY : {}, daysPass ? DAILY : {}, Object.fromEntries(pages), Object.fromEntries(sizes));
   if (rng?.chance(MIXED_COMMITS_CHANCE)) Object.assign(limits, MIXED_COMMITS);
   if (hasLoad) Object.assign(limits, UNDER_LOAD);
+  else if (servers > 1 && rng?.chance(EAGER_BACKOFF_CHANCE)) Object.assign(limits, EAGER_BACKOFF);
   // Stack traces of rejected requests are never read, and capturing them takes a tenth of the time.
   if (!keepsStacks) Error.stackTraceLimit = 0;
   return () => {

@@ -31,6 +31,8 @@ export type Upcalls = {
   readonly enterNewestEpoch: () => Promise<void>;
   /** Whether the peer has executed the instance, and has replied that it has no record of it (sync/fetch.ts). */
   readonly peerLacks: (peer: ReplicaId, id: InstanceId) => boolean;
+  /** Whether this server leaves the replica to the other servers for now (sync/backoff.ts). */
+  readonly isBackingOff: () => boolean;
 };
 
 /** Whether this process has caught up after an absence. readiness.ts implements it with the queries below. */

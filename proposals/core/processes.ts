@@ -5,6 +5,8 @@ import type { Context } from "./context.ts";
 export type ProcessHeartbeats = {
   /** The live processes of this replica, this one included, as of the last heartbeat. */
   processes(): readonly ProcessHeartbeat[];
+  /** Whether this process has seen that one's heartbeat advance. After a crash, the list has the previous processes for a while. */
+  isConfirmed(name: string): boolean;
   /** Writes this process's heartbeat if it is due, and removes processes whose heartbeats have stopped. */
   beat(): Promise<void>;
   /** Removes this process at shutdown, so that the others need not wait for its heartbeat to time out. */
@@ -18,7 +20,7 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
   const heartbeat = (beat: number): ProcessHeartbeat => ({ name: processName, build: ctx.build, format: ctx.formats.newest, beat });
   let processes: readonly ProcessHeartbeat[] | null = null;
   /** Each process's last heartbeat, and when this process first saw it. Clocks of different machines are never compared. */
-  let beats = new Map<string, { readonly beat: number; readonly sinceMs: number }>();
+  let beats = new Map<string, { readonly beat: number; readonly sinceMs: number; readonly isConfirmed: boolean }>();
   let writtenMs: number | null = null;
 
   const write = (change: (stored: readonly ProcessHeartbeat[]) => ProcessesRecord["processes"]) =>
@@ -30,6 +32,7 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
 
   return {
     processes: () => processes ?? [heartbeat(1)],
+    isConfirmed: (name) => beats.get(name)?.isConfirmed ?? false,
     async beat() {
       // Nothing may be written to unverified storage.
       if (ctx.votingGuard.unverifiedStorage !== null) return;
@@ -39,7 +42,7 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
       beats = new Map(
         (record?.processes ?? []).map(({ name, beat }) => {
           const seen = beats.get(name);
-          return [name, seen?.beat === beat ? seen : { beat, sinceMs: nowMs }] as const;
+          return [name, seen?.beat === beat ? seen : { beat, sinceMs: nowMs, isConfirmed: writtenMs !== null }] as const;
         }),
       );
       const isGone = ({ name, beat }: ProcessHeartbeat) => {

@@ -8,7 +8,7 @@ import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
 import { assertSnapshotComplete } from "../read/local.ts";
-import { farBehind, highestKnown } from "../sync/catch-up.ts";
+import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
 
 /** A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it recognizes the old cluster's leases. */
@@ -61,7 +61,7 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire() {
       if (role() !== "voter" || isClosing(ctx) || ctx.votingGuard.suspension() !== null) return false;
-      return quorumResponded(ctx, ctx.clock.monotonicMs()) && farBehind(ctx) === null;
+      return quorumResponded(ctx, ctx.clock.monotonicMs()) && whyNotServing(ctx) === null;
     },
     quorumSeenMs() {
       const voters = currentLink(ctx)?.voters ?? [];

@@ -11,7 +11,7 @@ import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
 import { quorumReachable } from "../core/reachable.ts";
 import { StoreInDoubt } from "../ports.ts";
-import { farBehind } from "../sync/catch-up.ts";
+import { whyNotServing } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
 import type { ReadIndexBatcher } from "./batch.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
@@ -80,7 +80,7 @@ export async function readOrdered<T>(ctx: Context, timeoutMs: number, read: (dea
     const suspension = ctx.votingGuard.suspension();
     if (suspension !== null) throw new EpoxyError("notReady", suspension);
     assertVoter(ctx);
-    const lag = farBehind(ctx);
+    const lag = whyNotServing(ctx);
     if (lag !== null) throw new EpoxyError("notReady", lag);
     assertQuorum(ctx);
     return read(deadlineMs);

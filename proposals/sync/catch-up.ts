@@ -59,7 +59,7 @@ async function fetchUpTo(ctx: Context, fetcher: Fetcher, peer: ReplicaId, target
   let emptyPages = 0;
   const columns = target.map(([replica, top]): Column => ({ replica, top, executed: 0, reached: 0, rewoundTo: -1 }));
   // Stop once the peer is suspected. Each further page would take the full timeout, and other peers have the same instances.
-  while (!ctx.stop.signal.aborted && !suspected(ctx, peer)) {
+  while (!ctx.stop.signal.aborted && !suspected(ctx, peer) && !ctx.isBackingOff()) {
     for (const column of columns) followExecution(ctx, column, (id) => fetcher.isWanted(peer, id));
     const part = nextPart(columns, ctx.limits.pageEntriesMax);
     if (part.length === 0) return;
@@ -157,8 +157,11 @@ export function countAbove(low: Frontier, high: Frontier): number {
   return high.reduce((sum, [column, slot]) => sum + Math.max(0, slot - frontierSlot(low, column)), 0);
 }
 
-/** Why clients should use another replica: commands here would wait for a large backlog. Null if the lag is small. */
-export function farBehind(ctx: Context): string | null {
+export const BACKING_OFF = "this server is backing off, because its transactions conflict with another server's: use another server";
+
+/** Why clients should use another server: commands here would starve, or wait for a large backlog. Null if they would not. */
+export function whyNotServing(ctx: Context): string | null {
+  if (ctx.isBackingOff()) return BACKING_OFF;
   const lag = lagBehind(ctx);
   if (lag > ctx.limits.lagMax) return lagProblem(lag);
   const backlog = ctx.readiness.knownBacklog();

@@ -18,6 +18,11 @@ import type { MedianClock } from "./median-clock.ts";
 
 export type Syncer = {
   runRound(): Promise<void>;
+  /**
+   * Sends an extra heartbeat if this store operation succeeds slowly. A round takes about ten of them, so on a slow store the rounds are
+   * further apart than `quorumLostMs`, and requests would be refused although a quorum is reachable.
+   */
+  keepAlive<T>(operation: Promise<T>): Promise<T>;
   /** Replies to a peer's sync. */
   reply(request: PeerRequestOf<"sync">, from: ReplicaId): Promise<PeerReply>;
   /** The floor that this replica advertises, as of the last round. */
@@ -40,6 +45,7 @@ export function createSyncer(ctx: Context, medianClock: MedianClock): Syncer {
   const state: State = { advertisedFloor: [], digest: "0".repeat(32), pending: new Set(), medianClock, clockOffsets };
   return {
     runRound: () => syncRound(ctx, state),
+    keepAlive: (operation) => keepAlive(ctx, state, operation),
     reply: (request, from) => handleSync(ctx, state, request, from),
     advertisedFloor: () => state.advertisedFloor,
     clockAheadMs: clockOffsets.aheadMs,
@@ -51,9 +57,20 @@ async function syncRound(ctx: Context, state: State): Promise<void> {
   const advertisedFloor = await ownFloor(ctx);
   const digest = digestText(await ctx.store.digest());
   [state.advertisedFloor, state.digest] = [advertisedFloor, digest];
-  const peers = replicationPeers(ctx).filter((peer) => !state.pending.has(peer));
   // An unresponsive member delays only its own rounds.
-  await within(ctx.clock, ctx.limits.syncEveryMs, Promise.all(peers.map((peer) => syncWith(ctx, state, peer))));
+  await within(ctx.clock, ctx.limits.syncEveryMs, syncWithAll(ctx, state));
+}
+
+function keepAlive<T>(ctx: Context, state: State, operation: Promise<T>): Promise<T> {
+  const dueMs = ctx.clock.monotonicMs() + ctx.limits.syncEveryMs / 2;
+  // The caller handles a failure.
+  operation.then(() => ctx.clock.monotonicMs() > dueMs && syncWithAll(ctx, state), ctx.fatal);
+  return operation;
+}
+
+function syncWithAll(ctx: Context, state: State): Promise<unknown> {
+  const peers = replicationPeers(ctx).filter((peer) => !state.pending.has(peer));
+  return Promise.all(peers.map((peer) => syncWith(ctx, state, peer)));
 }
 
 async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<void> {

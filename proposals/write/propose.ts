@@ -12,7 +12,7 @@ import { assertFormat, type Context, requireIdentity } from "../core/context.ts"
 import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
-import { farBehind } from "../sync/catch-up.ts";
+import { whyNotServing } from "../sync/catch-up.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
 import { within } from "../timers.ts";
 import type { WriteBatcher } from "./batch.ts";
@@ -126,7 +126,7 @@ function refuseEarly(ctx: Context): void {
     throw new EpoxyError("notReady", `replica ${known.self} does not vote (it is learning or was removed): use another datacenter`);
   }
   if (!quorumReachable(ctx)) throw noQuorum();
-  const lag = farBehind(ctx);
+  const lag = whyNotServing(ctx);
   if (lag !== null) throw new EpoxyError("notReady", lag);
 }
 

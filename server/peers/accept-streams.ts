@@ -35,6 +35,7 @@ type StreamsDeps = {
   readonly log: FastifyBaseLogger;
   readonly meter: Meter;
   readonly secrets: Live<readonly Secret[]>;
+  readonly isBackingOff: () => boolean;
   /** @throws EpoxyError, as for a message that is posted */
   readonly handleMessage: (message: Message) => Promise<Uint8Array>;
 };
@@ -117,7 +118,7 @@ export function acceptStreams(app: FastifyInstance, deps: StreamsDeps): void {
   });
 }
 
-type Served = Pick<StreamsDeps, "log" | "handleMessage"> &
+type Served = Pick<StreamsDeps, "log" | "handleMessage" | "isBackingOff"> &
   Pick<Message, "version" | "headers"> & {
     readonly app: FastifyInstance;
     readonly nameRefusal: (error: unknown) => EpoxyError;
@@ -126,7 +127,7 @@ type Served = Pick<StreamsDeps, "log" | "handleMessage"> &
   };
 
 /** @returns a function that sends GOAWAY, which tells the peer to send no more requests here */
-function serveStream({ app, log, handleMessage, nameRefusal, socket, key, version, headers }: Served): () => void {
+function serveStream({ app, log, handleMessage, isBackingOff, nameRefusal, socket, key, version, headers }: Served): () => void {
   let last = 0;
   let inFlight = 0;
   let isDraining = false;
@@ -170,7 +171,7 @@ function serveStream({ app, log, handleMessage, nameRefusal, socket, key, versio
       frames.send(status, number, [Buffer.from(JSON.stringify(errorBody(code, message, details)))], end);
     }
     // The equivalent of `addConnectionClose` on HTTP connections.
-    if (!app.server.listening) goAway();
+    if (!app.server.listening || isBackingOff()) goAway();
   }
   return goAway;
 }

@@ -32,7 +32,7 @@ import type { WanDelays } from "./wan.ts";
 import { checkLargeReplies } from "./weights.ts";
 
 export type PeerAppDeps = Pick<QueryDeps, "handleQuery"> & {
-  readonly replica: Pick<Replica, "handle">;
+  readonly replica: Pick<Replica, "handle" | "isBackingOff">;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: FastifyBaseLogger;
@@ -74,7 +74,7 @@ export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(nul
   });
   addGuards(app, [requireOneHost, ...(deps.secrets.now().length === 0 ? [refuseBrowsers] : []), refuseUnknownRoutes(app)]);
   addBodyDrain(app);
-  addConnectionClose(app);
+  addConnectionClose(app, deps.replica.isBackingOff);
   ignoreExpectations(app);
   app.removeAllContentTypeParsers();
   app.addContentTypeParser(PEER_CONTENT_TYPE, { parseAs: "buffer" }, (_request, body, done) => done(null, body));
@@ -100,6 +100,7 @@ export function buildPeerApp(deps: PeerAppDeps, tls: Live<Tls | null> = live(nul
   addQueryRoute(app, deps);
   acceptStreams(app, {
     ...deps,
+    isBackingOff: deps.replica.isBackingOff,
     handleMessage({ version, headers, body, traces }) {
       const envelope = decode(version, body);
       checkPeerSender(deps.secrets.now(), headers, envelope.header);

@@ -77,6 +77,11 @@ export const METRICS = {
     help: "Epochs that this process ended because the log for lagging members reached its bound.",
     labels: [],
   },
+  epoxy_contention_backoffs_total: {
+    type: "counter",
+    help: "Times that this server backed off, because its transactions conflicted with another server's.",
+    labels: [],
+  },
   epoxy_instances_caught_up_total: {
     type: "counter",
     help: "Committed instances that this replica lacked and fetched from peers.",

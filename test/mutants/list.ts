@@ -1,3 +1,4 @@
+import { BACKOFF_MUTANTS } from "./backoff.ts";
 import { boundedReads } from "./bounded-reads.ts";
 import { clientHedging } from "./client-hedging.ts";
 import { consul } from "./consul.ts";
@@ -22,6 +23,7 @@ export const mutants: readonly Mutant[] = [
   ...voterCommits,
   ...progress,
   ...hedging,
+  ...BACKOFF_MUTANTS,
   ...knownPitfalls,
   ...lists,
   ...truncation,

@@ -112,6 +112,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
       return { clusterId: clusterId ?? "", from: self ?? 0, to, incarnation } as ReturnType<Replica["header"]>;
     },
     refusal: () => null,
+    isBackingOff: () => false,
     instance: async () => null,
     recover: missing,
     report,
@@ -219,7 +220,7 @@ export function liveSecrets(secrets: Secrets = []): Live<readonly Secret[]> {
 /** For the peer port. `handle` gives the response. */
 export function fakePeerDeps(handle: PeerAppDeps["replica"]["handle"], { secrets, ...change }: PeerChange<PeerAppDeps> = {}): PeerAppDeps {
   return {
-    replica: { handle },
+    replica: { handle, isBackingOff: () => false },
     handleQuery: () => Promise.reject(new Error("not in this test")),
     clock: steadyClock,
     random: systemRandom,

@@ -182,6 +182,20 @@ test("a server stops under load, and another one behind the same balancer takes 
   await load;
 });
 
+test("a server that backs off sends its peers to another one behind the same balancer", async (t) => {
+  let isBackingOff = false;
+  const handle = async (envelope) => replyEnvelope(envelope.requests.map(respond));
+  const first = await pair(t, { app: { replica: { handle, isBackingOff: () => isBackingOff } } });
+  const second = await pair(t);
+  await streamThroughRelay(t, first, () => (isBackingOff ? second.port : first.port));
+  isBackingOff = true;
+  await until("all messages reach the other server", async () => {
+    const before = second.envelopes.length;
+    for (let i = 0; i < 10; i++) await first.peers.request(two, small, options);
+    return second.envelopes.length === before + 10;
+  });
+});
+
 test("a joining replica that gets its id has a new stream", async (t) => {
   let from = 0 as ReplicaId;
   const both = await streamed(t, { app: { secrets: [secret] }, peers: { secrets: [secret], header: (to) => ({ ...header(to), from }) } });

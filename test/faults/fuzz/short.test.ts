@@ -35,6 +35,7 @@ describe(`forged and fuzzed messages: SEED=${seed}`, () => {
     whole = wholeMessages(header, seed);
     app = buildPeerApp({
       replica: {
+        isBackingOff: () => false,
         handle(envelope) {
           handled++;
           return receiver().replica.handle(envelope);

@@ -32,9 +32,7 @@ export const CLIENT_FAULTS = [...CLIENT_BOUNDED_FAULTS, "cut-link", "store-500",
 
 const isOwn = (column: string): boolean => column.startsWith("own");
 
-export function mustSucceed({ fault, servers }: Cell, column: string): boolean {
-  // A lost race between two servers costs two store round trips, and the timeout allows only 20 (docs/operating/install.md).
-  if (fault === "store-500" && servers > 1) return !isOwn(column);
+export function mustSucceed({ fault }: Cell, column: string): boolean {
   return !isOwn(column) || STILL_SERVING.includes(fault);
 }
 

@@ -27,7 +27,7 @@ type Dependencies = {
   readonly onRequest: (request: PeerRequest) => void;
 };
 type Stream = Direction & { lastArrivalMs: number };
-/** A load balancer assigns a connection to one server, which keeps it until it exits. */
+/** A load balancer assigns a connection to one server, which keeps it until it exits or sends GOAWAY. */
 type Connection = { readonly requests: Stream; readonly replies: Stream; server: Process | undefined };
 
 /** Linux adds at least this to the round trip for its retransmission timeout. */
@@ -93,6 +93,12 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
       if (server === undefined) return reply(null);
       receive(server, links.cpuMs.get(server.datacenter) ?? 0, async () => {
         const handled = await server.replica.handle(envelope);
+        if (server.replica.isBackingOff())
+          transmit(
+            connection.replies,
+            () => 0,
+            () => reconnect(connection, server),
+          );
         const response = { header: handled.header, reply: handled.replies[0] } as PeerResponse;
         if (server.alive) reply(response, () => encodeReply(LATEST_VERSION, handled).length);
       });
@@ -137,6 +143,10 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
     limitUplink: (region, bytesPerMs) => void uplinks.set(region, createLimitedLink(schedule, bytesPerMs)),
   };
   return links;
+}
+
+function reconnect(connection: Connection, from: Process): void {
+  if (connection.server === from) connection.server = undefined;
 }
 
 function connect(from: SimDatacenter, to: SimDatacenter): Connection {

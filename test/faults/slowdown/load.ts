@@ -15,8 +15,15 @@ function replicaFor(scene: Scene, region: SimDatacenter, n: number): Replica | u
   return servers[n % servers.length]?.replica;
 }
 
+/** A write that a server refuses during its backoff goes to the next one, as with the client library. */
 export function write(scene: Scene, region: SimDatacenter, n: number, key: string, bytes = 8): Promise<ProposeResult> | undefined {
-  return replicaFor(scene, region, n)?.propose({ ...REQUEST, commands: [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] });
+  const input = { ...REQUEST, commands: [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] } as const;
+  const replica = replicaFor(scene, region, n);
+  return replica?.propose(input).catch((error) => {
+    const next = replicaFor(scene, region, n + 1);
+    if (error.code !== "notReady" || !replica.isBackingOff() || next === undefined) throw error;
+    return next.propose(input);
+  });
 }
 
 export function startSharedWrites(scene: Scene): void {

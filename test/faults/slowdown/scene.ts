@@ -73,6 +73,8 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   });
   if (!(await cluster.form())) throw new Error("the cluster did not form");
   for (const driver of cluster.drivers) driver.stopped = true;
+  // A server backs off only once it has seen another one's process heartbeat advance.
+  if (cell.servers > 1) await pause(world, 2 * world.limits.processHeartbeatMs);
 
   const scene: Scene = {
     ...{ world, cell, cluster, links, requests, counts, count, roundTripMs, isDraining: false, isOver: false },

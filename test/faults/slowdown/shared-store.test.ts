@@ -1,48 +1,105 @@
-/** The remedies of docs/operating/install.md for two servers that starve each other on a slow store. */
+/** The contention backoff of two servers that starve each other on a slow store (PROPOSAL 77). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { running, type SimDatacenter } from "../../../sim/datacenter.ts";
+import { type Process, running } from "../../../sim/datacenter.ts";
 import { createWorld, pause } from "../../../sim/world.ts";
-import { startLoad, TIMEOUT_MS } from "./load.ts";
-import { type Cell, formScene, type Request } from "./scene.ts";
+import { SHARED_KEY, startLoad, TIMEOUT_MS, write } from "./load.ts";
+import { type Cell, formScene, type Scene } from "./scene.ts";
 
 const CELL: Cell = { fault: "store-500", regions: ["CA", "VA", "EU"], bad: "VA", servers: 2, seed: 1, seconds: 4 };
 
-/** The writes that arrive at the slow region in two seconds, from `settleMs` after the remedy. */
-async function ownWritesAfter(remedy: (bad: SimDatacenter) => void, settleMs: number): Promise<Request[]> {
+const backingOff = ({ bad }: Scene) => running(bad).filter(({ replica }) => replica.isBackingOff());
+
+async function within({ world }: Scene, limitMs: number, isMet: () => boolean): Promise<boolean> {
+  for (let ms = 0; ms < limitMs && !isMet(); ms += 100) await pause(world, 100);
+  return isMet();
+}
+
+async function withStoreLatency(ms: number, servers: number, body: (scene: Scene) => Promise<void>): Promise<void> {
   const world = createWorld("shared store", { limits: {} });
-  async function run(): Promise<Request[]> {
-    const scene = await formScene(world, CELL);
+  async function run(): Promise<void> {
+    const scene = await formScene(world, { ...CELL, servers });
     await pause(world, 1_500);
     await startLoad(scene);
-    scene.bad.slowStore = { ms: 500, untilMs: Number.POSITIVE_INFINITY };
-    await pause(world, 1_000 * CELL.seconds);
-    remedy(scene.bad);
-    await pause(world, settleMs);
-    const earlier = scene.requests.length;
-    await pause(world, 2_000);
-    const writes = scene.requests.slice(earlier).filter(({ region }) => region === scene.bad);
-    for (let ms = 0; ms < TIMEOUT_MS && writes.some(({ endMs }) => endMs === null); ms += 100) await pause(world, 100);
-    return writes;
+    scene.bad.slowStore = { ms, untilMs: Number.POSITIVE_INFINITY };
+    await body(scene);
   }
   let isDone = false;
-  const writes = run().finally(() => {
+  const result = run();
+  void Promise.allSettled([result]).then(() => {
     isDone = true;
   });
   await world.schedule.run(() => isDone || world.violation !== null);
   assert.equal(world.violation, null);
-  return writes;
+  return result;
 }
 
-function assertSucceeded(writes: readonly Request[]): void {
+function duringBackoff(body: (scene: Scene, server: Process, other: Process) => Promise<void>): Promise<void> {
+  return withStoreLatency(500, 2, async (scene) => {
+    assert.ok(await within(scene, 7_000, () => backingOff(scene).length > 0), "a server backs off");
+    const [server] = backingOff(scene);
+    await body(scene, server, running(scene.bad).find((each) => each !== server) as Process);
+  });
+}
+
+async function assertOwnWritesSucceed(scene: Scene, forMs: number): Promise<void> {
+  const earlier = scene.requests.length;
+  await pause(scene.world, forMs);
+  const writes = scene.requests.slice(earlier).filter(({ region }) => region === scene.bad);
+  await within(scene, TIMEOUT_MS, () => writes.every(({ endMs }) => endMs !== null));
   assert.ok(writes.length > 20, "writes were measured");
   assert.equal(writes.filter(({ isOk }) => !isOk).length, 0);
 }
 
-test("a region with two servers completes its writes once its slow store has recovered", async () => {
-  assertSucceeded(await ownWritesAfter((bad) => Object.assign(bad, { slowStore: { ms: 0, untilMs: 0 } }), 1_000));
-});
+test("one server backs off and the other completes the region's writes, until the store has recovered", () =>
+  duringBackoff(async (scene, server, other) => {
+    await assertOwnWritesSucceed(scene, 10_000);
+    assert.match(server.replica.report().problems.join(), /backing off/);
+    assert.deepEqual(other.replica.report().problems, []);
 
-test("a region with a slow store completes its writes once its second server is stopped", async () => {
-  assertSucceeded(await ownWritesAfter((bad) => running(bad)[1]?.kill("stopped"), TIMEOUT_MS));
-});
+    scene.bad.slowStore = { ms: 0, untilMs: 0 };
+    assert.ok(await within(scene, 2_000, () => server.replica.report().problems.length === 0));
+    await assertOwnWritesSucceed(scene, 2_000);
+  }));
+
+test("a server ends its backoff when the other one is lost", () =>
+  duringBackoff(async (scene, server, other) => {
+    other.kill("stopped");
+    scene.isOver = true;
+    assert.ok(await within(scene, 12_000, () => !server.replica.isBackingOff()));
+    await pause(scene.world, TIMEOUT_MS);
+    scene.isOver = false;
+    scene.arrive("own", scene.bad, 20, (n) => write(scene, scene.bad, n, SHARED_KEY));
+    await assertOwnWritesSucceed(scene, 3_000);
+  }));
+
+test("a server ends its backoff for a peer that needs its vote and reaches no other server", () =>
+  duringBackoff(async (scene, server, other) => {
+    await pause(scene.world, 1_000);
+    other.replica.handle = server.replica.handle;
+    const [lost, survivor] = scene.healthy;
+    for (const each of running(lost)) each.kill("stopped");
+    scene.isOver = true;
+    const commands = [{ kind: "set", key: "needed", value: new Uint8Array() }];
+    await Promise.all([
+      running(survivor)[0].replica.propose({ commands, idempotencyKey: null, timeoutMs: TIMEOUT_MS }),
+      within(scene, 4_000, () => !server.replica.isBackingOff()).then(assert.ok),
+    ]);
+  }));
+
+test("no server backs off on a fast store", () =>
+  withStoreLatency(5, 2, async (scene) => assert.ok(!(await within(scene, 4_000, () => backingOff(scene).length > 0)))));
+
+test("a restarted server does not back off for its predecessor", () =>
+  withStoreLatency(500, 1, async (scene) => {
+    running(scene.bad)[0].kill("stopped");
+    scene.cluster.boot(scene.bad);
+    assert.ok(!(await within(scene, 14_000, () => backingOff(scene).length > 0)));
+    assert.equal(running(scene.bad)[0].replica.report().processes.length, 2);
+  }));
+
+test("an idle server on a slow store keeps its quorum", () =>
+  withStoreLatency(500, 1, async (scene) => {
+    scene.isOver = true;
+    assert.ok(!(await within(scene, 30_000, () => !running(scene.bad)[0].replica.report().quorum)));
+  }));

@@ -1,7 +1,7 @@
 /** One seed of the whole-stack campaign in the simulator. The same seed is the same run. */
 
 import { fixedLimits } from "../../../../protocol/limits.ts";
-import { tune } from "../../../../sim/tuning.ts";
+import { EAGER_BACKOFF, EAGER_BACKOFF_CHANCE, tune } from "../../../../sim/tuning.ts";
 import { createWorld, pause, violate, type World } from "../../../../sim/world.ts";
 import { runCampaign } from "../campaign.ts";
 import type { Tally } from "../tally.ts";
@@ -42,6 +42,7 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
   world.trace.line([], () => JSON.stringify({ shape, plan }));
   const untune = tune(world, { rng: null, keepsStacks: keepsLines, isLowBandwidth: isLarge, daysPass: shape.purgesTombstones });
   if (isLarge) world.limits.encodedBytesMax /= SCALE;
+  if (shape.servers > 1 && world.rng.fork("backoff").chance(EAGER_BACKOFF_CHANCE)) Object.assign(world.limits, EAGER_BACKOFF);
   try {
     await simulate(world, shape, async (stack) => {
       if (shape.purgesTombstones) await startPurging(world, stack.cluster);

@@ -1,0 +1,119 @@
+/**
+ * Contention backoff (PROPOSAL 77). Servers that share a replica can abort each other's transactions faster than they commit them. They
+ * then leave the replica to the first of them for a while, since one writer has no conflicts.
+ */
+import { frontierWithin } from "../../protocol/frontier.ts";
+import type { PeerRequest } from "../../protocol/messages.ts";
+import type { InstanceId } from "../../protocol/types.ts";
+import type { Context } from "../core/context.ts";
+import { ownStatus } from "../core/identity.ts";
+import type { ProcessHeartbeats } from "../core/processes.ts";
+import { refreshProgress } from "../execution/progress.ts";
+import { lagBehind } from "./catch-up.ts";
+import { createStarvationCheck } from "./starvation.ts";
+
+export type Backoff = {
+  /** Starts a backoff if this server starves. Must be called several times a second. */
+  tick(): void;
+  /** Resolves when the current backoff ends. Null if there is none. */
+  current(): Promise<void> | null;
+  /** Whether a peer must send this request to another server. */
+  refuses(request: PeerRequest): boolean;
+};
+
+/** The requests that read or write the conflict index. */
+const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([
+  "preAccept",
+  "accept",
+  "commit",
+  "shortCommit",
+  "recover",
+  "validate",
+  "waiting",
+  "readIndex",
+]);
+
+/** Enough for a transaction whose cache is only stale, such as the process heartbeat. */
+const ATTEMPTS_DURING_BACKOFF = 2;
+
+/** A catch-up advances in steps that can be many seconds apart. */
+const BACKLOG_IDLE_FACTOR = 6;
+
+/** About how many round trips to the store a server with a stale cache needs to advance the stored prefix. */
+const ROUND_TRIPS_PER_ADVANCE = 10;
+
+const RECOVERED = "the store is fast, and the replica has no backlog";
+
+type Refusals = {
+  /** How often the pre-accept of each recent instance was refused. */
+  readonly counts: Map<InstanceId, { count: number; readonly firstMs: number }>;
+  /** A peer keeps sending one here, so it needs this vote and reaches no other server. */
+  isVoteNeeded: boolean;
+};
+
+export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed">): Backoff {
+  const { store } = ctx;
+  let isStarving = createStarvationCheck(ctx);
+  let active: { readonly ended: Promise<void>; readonly refusals: Refusals } | null = null;
+  // The first server by name never backs off, so that one remains.
+  const mayBackOff = (): boolean =>
+    heartbeats.processes().some(({ name }) => name.startsWith("server ") && name < ctx.processName && heartbeats.isConfirmed(name)) &&
+    ownStatus(ctx) === "active";
+
+  async function backOff(refusals: Refusals): Promise<void> {
+    ctx.meter.count("epoxy_contention_backoffs_total");
+    ctx.log.warn({}, "this server backs off, because its transactions conflict with another server's: check the CPU and the store");
+    store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
+    const reason = await awaitEnd(ctx, refusals, mayBackOff);
+    store.limitAttempts(null);
+    store.dropCache();
+    // A lost server is listed until its heartbeat has timed out.
+    const probeFromMs = ctx.clock.monotonicMs() + (reason === RECOVERED ? 0 : 2 * ctx.limits.processGoneMs);
+    [active, isStarving] = [null, createStarvationCheck(ctx, probeFromMs)];
+    ctx.log.info({ reason }, "this server has ended its backoff");
+  }
+
+  return {
+    tick() {
+      if (active !== null || !mayBackOff() || !isStarving()) return;
+      const refusals: Refusals = { counts: new Map(), isVoteNeeded: false };
+      active = { ended: backOff(refusals), refusals };
+    },
+    current: () => active?.ended ?? null,
+    refuses(request) {
+      if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind)) return false;
+      if (request.kind === "preAccept") recordRefusal(ctx, active.refusals, request.id);
+      return !active.refusals.isVoteNeeded;
+    },
+  };
+}
+
+function recordRefusal({ clock, limits }: Context, refusals: Refusals, id: InstanceId): void {
+  const refused = refusals.counts.get(id) ?? { count: 0, firstMs: clock.monotonicMs() };
+  refusals.counts.set(id, refused);
+  refusals.isVoteNeeded = ++refused.count > limits.backoffRefusalsMax;
+}
+
+/** Step 77c. Never rejects. @returns why the backoff ends */
+async function awaitEnd(ctx: Context, refusals: Refusals, mayBackOff: () => boolean): Promise<string> {
+  const { clock, limits, progress, stop } = ctx;
+  const startMs = clock.monotonicMs();
+  let advanced = { executed: progress.executed, atMs: startMs };
+  for (;;) {
+    await clock.sleep(limits.syncEveryMs, stop.signal);
+    if (stop.signal.aborted) return "it is stopping";
+    const readMs = clock.monotonicMs();
+    await refreshProgress(ctx).catch(ctx.fatal);
+    const nowMs = clock.monotonicMs();
+    if (!frontierWithin(progress.executed, advanced.executed)) advanced = { executed: progress.executed, atMs: nowMs };
+    for (const [id, { firstMs }] of refusals.counts) if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(id);
+
+    if (refusals.isVoteNeeded) return "a peer reaches no other server";
+    if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";
+    const hasBacklog = lagBehind(ctx) > limits.pageEntriesMax;
+    const idleMsMax = limits.backoffIdleMs * (hasBacklog ? BACKLOG_IDLE_FACTOR : 1) + ROUND_TRIPS_PER_ADVANCE * (nowMs - readMs);
+    if (nowMs - advanced.atMs >= idleMsMax) return "no other server executes instances";
+    const isHealthy = nowMs - readMs < limits.backoffSlowReadMs && !hasBacklog;
+    if (isHealthy && nowMs - startMs >= limits.backoffMsMin) return RECOVERED;
+  }
+}

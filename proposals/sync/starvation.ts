@@ -1,0 +1,54 @@
+/** Detects that the servers of this replica starve each other with conflicting transactions (PROPOSAL 77a). */
+import type { Context } from "../core/context.ts";
+import { refreshProgress } from "../execution/progress.ts";
+import type { Retrying } from "../ports.ts";
+import { whyNotServing } from "./catch-up.ts";
+
+/** The times are those since the transaction's first conflict. */
+type Observed = { readonly conflicts: number; readonly ageMs: number; readonly lastConflictMs: number };
+
+/**
+ * @param probeFromMs until then, only conflicts count
+ * @returns a check that must be called several times a second
+ */
+export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): () => boolean {
+  const { store, clock, limits } = ctx;
+  let observed = new Map<Retrying, Observed>();
+  let checkedMs = clock.monotonicMs();
+  let probe: "idle" | "running" | "slow" = "idle";
+
+  async function isReadSlow(): Promise<boolean> {
+    const dueMs = clock.monotonicMs() + limits.starvedReadMs;
+    await refreshProgress(ctx).catch(ctx.fatal);
+    return clock.monotonicMs() >= dueMs && clock.busyShare() <= limits.pauseFromShare;
+  }
+
+  async function probeStore(): Promise<void> {
+    probe = "running";
+    // One slow read may be a brief stall.
+    probe = (await isReadSlow()) && (await isReadSlow()) ? "slow" : "idle";
+  }
+
+  return () => {
+    const nowMs = clock.monotonicMs();
+    // A pause of this process is no starvation.
+    const elapsedMs = Math.min(nowMs - checkedMs, limits.starvedAfterMs / 3);
+    checkedMs = nowMs;
+    const { count, retrying } = store.inProgress();
+    observed = new Map(retrying.map((one) => [one, observe(one, observed.get(one), elapsedMs)]));
+    const isStoreSlow = probe === "slow";
+    if (isStoreSlow) probe = "idle";
+    if (count < limits.starvedMin) return false;
+    // On a slow store one server can win every conflict, and would never notice that the others starve.
+    if (isStoreSlow) return true;
+    if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
+    const starvedMs = whyNotServing(ctx) === null ? limits.starvedAfterMs : 0;
+    return [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >= limits.starvedMin;
+  };
+}
+
+function observe({ conflicts }: Retrying, before: Observed | undefined, elapsedMs: number): Observed {
+  if (before === undefined) return { conflicts, ageMs: 0, lastConflictMs: 0 };
+  const ageMs = before.ageMs + elapsedMs;
+  return { conflicts, ageMs, lastConflictMs: conflicts > before.conflicts ? ageMs : before.lastConflictMs };
+}
