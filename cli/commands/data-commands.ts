@@ -199,6 +199,9 @@ function registerStreamCommands(program: Command): void {
         "also run the command at the start: with a gap event for a prefix, or with the current value of --key, which replaces later gaps too",
       ).conflicts("after"),
     )
+    .addOption(
+      new Option("--batch", "run the command once for all events of a transaction, which it reads as lines of JSON").conflicts("key"),
+    )
     .addHelpText(
       "after",
       "\nA command runs for one change at a time, and the watch ends if it fails. It gets the value on\nstandard input, or the whole event with --json. Its environment has EPOXY_WATCH_EVENT (put, delete\nor gap), EPOXY_WATCH_KEY, EPOXY_WATCH_VERSION, and EPOXY_WATCH_POSITION for --after.\n\nExamples:\n  epoxy watch\n  epoxy watch config/ --initial -- ./reload.sh\n  epoxy watch user/ --json\n  epoxy watch --key greeting --previous\n  epoxy --api http://127.0.0.1:7120 watch | grep ^delete",
@@ -206,11 +209,15 @@ function registerStreamCommands(program: Command): void {
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))
     .description("write the keys with this prefix as lines of JSON")
+    .option("--snapshot", "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local")
     .addOption(
       new Option("--read <mode>", "use only this mode (default: linearizable, or local with a warning)").choices(["linearizable", "local"]),
     )
     .option("--base64", "the prefix is given in base64")
-    .addHelpText("after", "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export config/ --snapshot > config.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz",
+    )
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
   withClientOptions(program.command("import <file>"))
     .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")

@@ -1,14 +1,14 @@
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
-import { exportPrefix } from "../../epoxy-client/src/export.ts";
+import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/export.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
-type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean };
+type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean; readonly snapshot?: boolean };
 
-export const exportKeys = withClient<Options>(async ({ client, options }, [text]) => {
+export const exportKeys = withClient<Options>(async ({ client, options, json: asJson }, [text]) => {
   const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
   const prefix = text === undefined ? undefined : keyOf(text, options);
   let written = 0;
@@ -18,13 +18,16 @@ export const exportKeys = withClient<Options>(async ({ client, options }, [text]
     written = keys;
     progress?.say(`${keys} keys`);
   };
-  const { stale, warnings } = await exportPrefix(client, { prefix, read: options.read, onPage })
+  const run = options.snapshot === true ? exportSnapshot : exportPrefix;
+  const { stale, warnings, position } = await run(client, { prefix, read: options.read, onPage })
     .finally(() => progress?.done())
     .catch((error: unknown) => {
       note(`The export ended after ${written} keys, so it is not complete.`);
       throw error;
     });
-  note(`${written} keys`);
+  // Standard output has only keys, so that every release can import it.
+  if (position === undefined) note(`${written} keys`);
+  else note(asJson ? JSON.stringify({ keys: written, position }) : `${written} keys at position ${position}`);
   for (const warning of warnings) note(warning);
   if (stale !== null) note(`${stale} With --read linearizable, a stale export is an error.`);
   return exit.done;

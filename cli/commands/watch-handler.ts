@@ -2,14 +2,14 @@
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
-import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
+import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { type Job, startJob } from "../job.ts";
 import { inBase64, note, quote } from "../output.ts";
 
-export type HandlerEvent = (WatchEvent & { readonly initial?: undefined }) | StateEvent;
+export type HandlerEvent = ((WatchEvent | BatchEvent) & { readonly initial?: undefined }) | StateEvent;
 /** An event of `--initial`. It reports a state and not a change, so it names no instance. Only the first one has `initial`. */
 type StateEvent = {
   readonly event: WatchEvent["event"];
@@ -76,13 +76,13 @@ export async function runHandler(
     for await (const event of events) {
       if (event.event === "progress") continue;
       if (event.event === "gap" && !event.initial) note("changes before this point may be missing: list the keys again");
-      const input = asJson ? `${inJson(event)}\n` : fromWire(event.data?.value ?? "");
+      const input = inputOf(event, asJson);
       const env = { ...inherited, ...variablesOf(event) };
       job = startJob(command, { env, input, stdio: ["pipe", "inherit", "inherit"], onLeftovers: null });
       const code = await job.done;
       job = undefined;
       if (code !== exit.done) {
-        const what = event.data === null ? "a gap" : `the ${event.event} of ${quote(event.data.key)}`;
+        const what = event.event === "batch" || event.data === null ? `a ${event.event}` : `the ${event.event} of ${quote(event.data.key)}`;
         const retry = handled() === undefined ? "" : `, or with --after ${handled()} to retry it`;
         const when = event.initial ? "at the start of the watch" : `on ${what}. Resume with --after ${event.id} to skip this event${retry}`;
         const message = `${command[0]} exited with ${code} ${when}`;
@@ -96,10 +96,15 @@ export async function runHandler(
   }
 }
 
+function inputOf(event: HandlerEvent, asJson: boolean): string | Uint8Array {
+  if (event.event === "batch") return event.data.map((each) => `${inJson(each)}\n`).join("");
+  return asJson ? `${inJson(event)}\n` : fromWire(event.data?.value ?? "");
+}
+
 /** Node omits a variable that is undefined. */
 function variablesOf({ event, id, data, initial }: HandlerEvent): NodeJS.ProcessEnv {
   const common = { EPOXY_WATCH_EVENT: event, EPOXY_WATCH_POSITION: id, EPOXY_WATCH_INITIAL: initial && "true" };
-  if (data === null) return common;
+  if (event === "batch" || data === null) return common;
   return {
     ...common,
     EPOXY_WATCH_KEY: variableOf(data.key),

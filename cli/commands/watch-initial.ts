@@ -1,5 +1,6 @@
 /** `epoxy watch --initial`: events for the state at the start and after a gap, in a form that every handler knows already. */
 import {
+  type BatchEvent,
   type Bytes,
   type Client,
   type KeyResponse,
@@ -27,7 +28,7 @@ const UNREACHABLE_MS = 60_000;
  * @param events a watch with `gapFirst`
  */
 export async function* withInitial(
-  events: AsyncIterable<WatchEvent | ProgressEvent>,
+  events: AsyncIterable<WatchEvent | BatchEvent | ProgressEvent>,
   client: Client,
   { key, signal, runtime = systemRuntime }: Options,
 ): AsyncGenerator<HandlerEvent | ProgressEvent> {
@@ -37,7 +38,7 @@ export async function* withInitial(
   for await (const event of events) {
     const initial = isFirst ? ({ initial: true } as const) : {};
     if (event.event !== "gap") {
-      if (event.event === "progress" || event.data.version > readVersion) yield event;
+      if (event.event === "progress" || event.event === "batch" || event.data.version > readVersion) yield event;
     } else if (key === undefined) yield { ...event, ...initial };
     else {
       const read = (): Promise<State> => client.get(key, { mustExist: true, signal }).then((found) => found as KeyResponse, asAbsent);

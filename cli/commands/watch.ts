@@ -10,6 +10,7 @@ import { withInitial } from "./watch-initial.ts";
 type Options = {
   readonly after?: string;
   readonly base64?: boolean;
+  readonly batch?: boolean;
   readonly command?: readonly string[];
   readonly initial?: boolean;
   readonly isPrefixAfterDashes?: boolean;
@@ -23,9 +24,12 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
   const { command } = options;
   if (command !== undefined) {
     if (options.progress) throw new UsageError("--progress cannot be used with a command, which runs only for changes and gaps");
-    if (options.previous && !asJson) throw new UsageError("with a command, --previous needs --json, which passes the whole event");
+    if (options.previous && !asJson && !options.batch)
+      throw new UsageError("with a command, --previous needs --json, which passes the whole event");
     checkHandler(command);
-  } else if (options.initial)
+  } else if (options.batch)
+    throw new UsageError('--batch needs a prefix and a command. For all keys, use: epoxy watch --batch "" -- COMMAND');
+  else if (options.initial)
     throw new UsageError('--initial needs a prefix and a command. For all keys, use: epoxy watch --initial "" -- COMMAND');
   else if (options.isPrefixAfterDashes && !prefix?.startsWith("-"))
     note(`a single word after -- is the prefix. To run a command for all keys, use: epoxy watch "" -- COMMAND`);
@@ -48,14 +52,15 @@ export const watch = withClient<Options>(async ({ client, options, json: asJson 
   const onPosition = (position: string) => {
     handled = position;
   };
-  const events: AsyncGenerator<WatchEvent | ProgressEvent> = client.watch({ ...filter, onPosition, signal: stop.signal });
+  const watching = { ...filter, onPosition, signal: stop.signal };
   try {
     if (command !== undefined) {
+      const events = options.batch ? client.watchBatches(watching) : client.watch(watching);
       const handlerEvents = options.initial ? withInitial(events, client, { key: filter.key, signal: stop.signal }) : events;
-      await runHandler(handlerEvents, stop, { command, asJson, handled: () => handled });
+      await runHandler(handlerEvents, stop, { command, asJson: asJson || options.batch === true, handled: () => handled });
     } else {
       process.once("SIGINT", abort).once("SIGTERM", abort);
-      await print(events, options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
+      await print(client.watch(watching), options, asJson).finally(() => process.off("SIGINT", abort).off("SIGTERM", abort));
     }
   } catch (error) {
     // The failure of a handler names its positions itself. A 400 may be about the given position.

@@ -17,12 +17,13 @@ import { createMultiplexer } from "./multiplexer.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./options.ts";
 import { createRequestKeys } from "./request-keys.ts";
 import { createReservations } from "./reservations.ts";
+import { createSnapshot } from "./snapshot.ts";
 import { createThrottle } from "./throttle.ts";
 import { createToken } from "./token.ts";
 import { call, type Transport } from "./transport.ts";
 import { createPutWithTtl } from "./ttl.ts";
 import { createUpdate } from "./update.ts";
-import { type EventOf, type WatchOptions, watch, watchNames } from "./watch.ts";
+import { type BatchOf, type EventOf, type WatchOptions, watch, watchBatches, watchNames } from "./watch.ts";
 
 /** A credential, or a function that returns the current one, so that it can be rotated while the client runs. */
 export type Credential = string | (() => string);
@@ -127,6 +128,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     ...createElections({ transport, holdings, keepLease, readKey, listAll: lists.listAll, ...writes }),
     ...createAdministration(invoke, endpoints),
     ...lists,
+    snapshot: createSnapshot(transport),
     /**
      * Streams the changes in the order in which one datacenter executes them. The watch ends only when `signal` is aborted or the client is
      * closed. A broken stream resumes after its last event.
@@ -139,6 +141,11 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     watch<const Options extends WatchOptions = WatchOptions>(given = {} as Options): AsyncGenerator<EventOf<Options>> {
       checkOptions<WatchOptions>("watch", given, watchNames, 'watch({ prefix: "doc/" })');
       return watch(transport, given);
+    },
+    /** As `watch`, but the puts and deletes come in events `batch`, which never split a transaction. */
+    watchBatches<const Options extends WatchOptions = WatchOptions>(given = {} as Options): AsyncGenerator<BatchOf<Options>> {
+      checkOptions<WatchOptions>("watchBatches", given, watchNames, 'watchBatches({ prefix: "doc/" })');
+      return watchBatches(transport, given);
     },
     cache: createCaches(transport),
     /**

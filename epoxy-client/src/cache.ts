@@ -9,12 +9,12 @@ import { NothingHappened } from "./errors.ts";
 import { createLists } from "./lists.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { call, type Transport } from "./transport.ts";
-import type { KeyResponse, WatchEvent } from "./types.ts";
+import type { BatchEvent, KeyResponse } from "./types.ts";
 import { onAbort } from "./waiting.ts";
-import { driftShare, watch } from "./watch.ts";
+import { driftShare, watchBatches } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
-  /** Called after each change of a cached key. null: the key is absent. */
+  /** Called after each change of a cached key, when the cache has the whole transaction. null: the key is absent. */
   readonly change?: ChangeListener | undefined;
   /**
    * Called when a server rejects the running cache, for example because its token was revoked. The cache keeps its keys and retries, and
@@ -37,7 +37,6 @@ export type Cache = {
 
 type ChangeListener = (now: KeyResponse | null, before: KeyResponse | null) => void;
 type Keys = Map<string, KeyResponse>;
-type Changed = Extract<WatchEvent, { event: "put" | "delete" }>;
 
 const cacheNames: Names<CacheOptions> = { ...callNames, change: true, error: true };
 /**
@@ -131,16 +130,20 @@ function createContents(change: ChangeListener | undefined) {
         if (known?.version !== entry.version || !areSame(known.value, entry.value)) notify(entry, known);
       }
     },
-    /** Ignores a change that is older than the listed version. */
-    apply(to: Keys, { data }: Changed): void {
-      const name = nameOf(data.key);
-      const known = to.get(name) ?? null;
-      if (known !== null && known.version >= data.version) return;
-      const { instance: _, value, ...rest } = data;
-      const now = value === null ? null : { ...rest, value };
-      if (now === null) to.delete(name);
-      else to.set(name, now);
-      if (to === keys && (now !== null || known !== null)) notify(now, known);
+    /** Listeners may read the cache, so they run after the whole batch. Ignores a change that is older than the listed version. */
+    apply(to: Keys, batch: BatchEvent): void {
+      const applied: Parameters<ChangeListener>[] = [];
+      for (const { data } of batch.data) {
+        const name = nameOf(data.key);
+        const known = to.get(name) ?? null;
+        if (known !== null && known.version >= data.version) continue;
+        const { instance: _, value, ...rest } = data;
+        const now = value === null ? null : { ...rest, value };
+        if (now === null) to.delete(name);
+        else to.set(name, now);
+        if (to === keys && (now !== null || known !== null)) applied.push([now, known]);
+      }
+      for (const [now, before] of applied) notify(now, before);
     },
   };
 }
@@ -205,8 +208,8 @@ async function followEndpoint(transport: Transport, { prefix, contents, finish, 
   let sinceListed = () => 0;
   expectMore();
   try {
-    for await (const event of watch(there, { ...begin, prefix, progress: true, signal: visit.signal })) {
-      if (event.event === "put" || event.event === "delete") {
+    for await (const event of watchBatches(there, { ...begin, prefix, progress: true, signal: visit.signal })) {
+      if (event.event === "batch") {
         if (keys !== null) contents.apply(keys, event);
       } else if (event.event === "gap") keys = null;
       else {

@@ -19,6 +19,7 @@ export { type LockKey, parseLockKey } from "./lock-keys.ts";
 export type { LockStatus } from "./lock-status.ts";
 export type { MaxAgeOption } from "./max-age.ts";
 export type { Reservation, ReserveOptions } from "./reservations.ts";
+export type { Snapshot, SnapshotOptions } from "./snapshot.ts";
 export type * from "./types.ts";
 export type { Change, UpdateOptions, UpdateResponse } from "./update.ts";
 export type { WatchOptions } from "./watch.ts";

@@ -3,9 +3,11 @@ import { createCopyFilter } from "../../input/consul-entries.ts";
 import { exportLines } from "../../input/json-lines.ts";
 import type { Client, ListOptions } from "./client.ts";
 import { RequestError } from "./errors.ts";
-import type { ListResponse } from "./types.ts";
+import type { KeyResponse, ListResponse } from "./types.ts";
 
 const PAGE_ENTRIES = 1_000;
+/** The lines of this many of the largest values still fit in one string. */
+const SNAPSHOT_PAGE_ENTRIES = 32;
 
 /** Without `read`, pages are linearizable until that fails, and local from then on. */
 type ExportOptions = Pick<ListOptions, "prefix" | "read" | "signal"> & {
@@ -16,12 +18,13 @@ type ExportReport = {
   readonly keys: number;
   /** The warning about a fallback to local reads; null if there was none. */
   readonly stale: string | null;
+  /** Only a snapshot has one. */
+  readonly position?: string;
   /** What an import of the file will not bring back. */
   readonly warnings: readonly string[];
 };
 
 export async function exportPrefix(client: Pick<Client, "list">, { prefix, read, signal, onPage }: ExportOptions): Promise<ExportReport> {
-  const copies = createCopyFilter();
   let stale: string | null = null;
   async function readPage(cursor: string | undefined): Promise<ListResponse> {
     const query = { prefix, cursor, signal, limit: PAGE_ENTRIES };
@@ -35,15 +38,40 @@ export async function exportPrefix(client: Pick<Client, "list">, { prefix, read,
       return client.list(query);
     }
   }
+  async function* pages(): AsyncGenerator<readonly KeyResponse[]> {
+    for (let cursor: string | null | undefined; cursor !== null; ) {
+      const page: ListResponse = await readPage(cursor);
+      yield page.entries;
+      cursor = page.cursor;
+    }
+  }
+  return { ...(await exportPages(pages(), onPage)), stale };
+}
+
+/** Exports nothing until the snapshot is complete. It never falls back to a local read. */
+export async function exportSnapshot(
+  client: Pick<Client, "snapshot">,
+  { prefix, read = "linearizable", signal, onPage }: ExportOptions,
+): Promise<ExportReport> {
+  const { entries, position } = await client.snapshot({ prefix, read, signal });
+  async function* pages(): AsyncGenerator<readonly KeyResponse[]> {
+    for (let at = 0; at < entries.length; at += SNAPSHOT_PAGE_ENTRIES) yield entries.slice(at, at + SNAPSHOT_PAGE_ENTRIES);
+  }
+  return { ...(await exportPages(pages(), onPage)), stale: null, position };
+}
+
+async function exportPages(
+  pages: AsyncIterable<readonly KeyResponse[]>,
+  onPage: ExportOptions["onPage"],
+): Promise<Omit<ExportReport, "stale">> {
+  const copies = createCopyFilter();
   let [keys, leased] = [0, 0];
-  for (let cursor: string | null | undefined; cursor !== null; ) {
-    const page: ListResponse = await readPage(cursor);
-    const entries = page.entries.flatMap((entry) => copies.copyOf(entry) ?? []);
+  for await (const page of pages) {
+    const entries = page.flatMap((entry) => copies.copyOf(entry) ?? []);
     keys += entries.length;
     leased += entries.filter(({ lease }) => lease !== undefined).length;
     await onPage(exportLines(entries), keys);
-    cursor = page.cursor;
   }
   const withoutTtl = `${leased} keys have a TTL or a lease. An export does not record TTLs, and an import skips these keys. To import one without a TTL, take "lease" out of its line.`;
-  return { keys, stale, warnings: [...(leased > 0 ? [withoutTtl] : []), ...copies.warnings()] };
+  return { keys, warnings: [...(leased > 0 ? [withoutTtl] : []), ...copies.warnings()] };
 }

@@ -156,6 +156,8 @@ export type WatchEvent = {
 );
 /** Every write that was acknowledged, anywhere, more than `ageMs` before this event precedes it in the stream. */
 export type ProgressEvent = { readonly id: string; readonly event: "progress"; readonly data: { readonly ageMs: number } };
+/** The puts and deletes of one or more whole transactions, in order. As `after` of a new watch, `id` continues after all of them. */
+export type BatchEvent = { readonly id: string; readonly event: "batch"; readonly data: readonly Exclude<WatchEvent, { event: "gap" }>[] };
 export type ChangedKey<Value> = {
   readonly key: WireBytes;
   readonly value: Value;

@@ -1,5 +1,6 @@
 /** One watch over many connections: after a connection breaks, the next one continues after the last event. */
 
+import { inBatches } from "./batches.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "./bytes.ts";
 import { otherCluster, otherClusterCode } from "./cluster-id.ts";
 import { NothingHappened } from "./errors.ts";
@@ -9,7 +10,7 @@ import type { Names } from "./options.ts";
 import { isNotEpoxy, notEpoxyFailure, refusal } from "./outcome.ts";
 import type { Runtime } from "./runtime.ts";
 import type { Transport } from "./transport.ts";
-import type { ProgressEvent, WatchEvent } from "./types.ts";
+import type { BatchEvent, ProgressEvent, WatchEvent } from "./types.ts";
 import { onAbort } from "./waiting.ts";
 
 export type WatchOptions = {
@@ -37,6 +38,7 @@ export type WatchOptions = {
   readonly timeoutMs?: number | undefined;
 };
 export type EventOf<Options extends WatchOptions> = WatchEvent | (Options extends { readonly progress: true } ? ProgressEvent : never);
+export type BatchOf<Options extends WatchOptions> = BatchEvent | Exclude<EventOf<Options>, { event: "put" | "delete" }>;
 export const watchNames: Names<WatchOptions> = {
   prefix: true,
   key: true,
@@ -68,10 +70,19 @@ const reopenMs = 30_000;
 
 /** @throws NothingHappened if the request is refused, if no endpoint responds at first, or if none has responded for a minute */
 export function watch<Options extends WatchOptions>(transport: Transport, options: Options): AsyncGenerator<EventOf<Options>> {
-  return watchAll(transport, options) as AsyncGenerator<EventOf<Options>>;
+  return watchAll(transport, options, false) as AsyncGenerator<EventOf<Options>>;
 }
 
-async function* watchAll(transport: Transport, options: WatchOptions): AsyncGenerator<WatchEvent | ProgressEvent> {
+/** @throws as `watch` */
+export function watchBatches<Options extends WatchOptions>(transport: Transport, options: Options): AsyncGenerator<BatchOf<Options>> {
+  return watchAll(transport, options, true) as AsyncGenerator<BatchOf<Options>>;
+}
+
+async function* watchAll(
+  transport: Transport,
+  options: WatchOptions,
+  isBatched: boolean,
+): AsyncGenerator<StreamEvent | ProgressEvent | BatchEvent> {
   const { prefix, key } = options;
   if (prefix !== undefined && key !== undefined) throw new TypeError("watch takes a prefix or a key, not both");
   if (prefix !== undefined) toBytes(prefix, "prefix");
@@ -82,8 +93,9 @@ async function* watchAll(transport: Transport, options: WatchOptions): AsyncGene
   if (signals.some(({ aborted }) => aborted)) return;
   const cancels = signals.map((signal) => onAbort(signal, () => over.abort()));
   try {
-    for await (const event of follow(transport, options, over.signal)) {
-      if (event.event !== "position") yield event as WatchEvent | ProgressEvent;
+    const events = follow(transport, options, over.signal);
+    for await (const event of isBatched ? inBatches(events) : events) {
+      if (event.event !== "position") yield event;
       if (event.id !== "") options.onPosition?.(event.id);
     }
   } finally {

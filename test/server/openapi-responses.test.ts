@@ -87,7 +87,8 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   ];
   await call("propose", 200, { body: { commands } });
   await call("readKeys", 200, { body: { keys: ["a/b", binary, "absent"], maxAgeMs: 0 } });
-  for (const query of ["limit=1", "delimiter=/&keysOnly=true", "countOnly=true&maxAgeMs=0"]) await call("listKeys", 200, { query });
+  for (const query of ["limit=1", "delimiter=/&keysOnly=true", "countOnly=true&maxAgeMs=0", "snapshot=true"])
+    await call("listKeys", 200, { query });
   await call("multiplex", 200, {
     body: {
       requests: [
