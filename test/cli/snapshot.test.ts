@@ -5,12 +5,14 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { steadyClient } from "../support/clients.ts";
 import { adminToken } from "../support/served-cluster.ts";
+import { runCli } from "./api-stub.ts";
 import { laggingCluster, runAt } from "./lagging-cluster.ts";
 
 test("with a partitioned datacenter, and a healthy one", async (t) => {
   const { folder, healthy, behind } = await laggingCluster(t);
   const client = steadyClient({ endpoints: [healthy], token: adminToken });
   t.after(() => client.close());
+  const watch = (...args) => runCli(["--api", healthy, "watch", "--batch", ...args], { env: { EPOXY_TOKEN: adminToken } });
   const write = (keys) => client.txn({ checks: [], commands: keys.map((key) => ({ kind: "set", key, value: "1" })) });
   await write(Array.from({ length: 70 }, (_, i) => `a/${i}`));
 
@@ -26,19 +28,7 @@ test("with a partitioned datacenter, and a healthy one", async (t) => {
     const { position } = JSON.parse((await runAt([healthy], "export", "a/", "--snapshot", "--json")).stderr);
     await write(["a/1", "a/2", "b"]);
     const file = join(folder, "batch");
-    const { code, stderr } = await runAt(
-      [healthy],
-      "watch",
-      "a/",
-      "--batch",
-      "--after",
-      position,
-      "--",
-      "sh",
-      "-c",
-      'cat > "$0"; exit 7',
-      file,
-    );
+    const { code, stderr } = await watch("a/", "--after", position, "--", "sh", "-c", 'cat > "$0"; exit 7', file);
     const keys = readFileSync(file, "utf8")
       .trimEnd()
       .split("\n")
@@ -49,6 +39,6 @@ test("with a partitioned datacenter, and a healthy one", async (t) => {
 
   await t.test("--batch needs a prefix and a command", async () => {
     for (const args of [["a/"], ["--key", "a", "--", "true"]])
-      assert.match((await runAt([healthy], "watch", "--batch", ...args)).stderr, /--batch'? (needs|cannot)/);
+      assert.match((await watch(...args)).stderr, /--batch'? (needs|cannot)/);
   });
 });

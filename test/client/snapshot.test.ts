@@ -1,5 +1,6 @@
 /** Snapshot lists, through the real client and routes in virtual time. */
 import assert from "node:assert/strict";
+import { Readable } from "node:stream";
 import { test } from "node:test";
 import { Secret } from "../../server/access/secret.ts";
 import { parseQuery } from "../../server/http/json.ts";
@@ -32,7 +33,7 @@ async function stage(t, deps = {}) {
     const response = await servers[0].app.inject({ url: `/v1/kv?snapshot=true&${query}`, headers });
     return { status: response.statusCode, ...response.json() };
   };
-  const listed = () => Array.fromAsync(client.listAll({ prefix, read: "linearizable" }));
+  const listed = () => Readable.from(client.listAll({ prefix, read: "linearizable" })).toArray();
   return { cluster, servers, client, between, starts, get, listed, store: cluster.process(1).store };
 }
 
@@ -54,11 +55,10 @@ test("a snapshot has the moves, expiries and backlog between its pages, in byte 
 test("a key that moves between the reads of one page appears once", async (t) => {
   const { client, store } = await stage(t);
   await client.put("m/from", "1");
-  const { recordIds } = store;
-  t.mock.method(store, "recordIds", async (kind, range) => {
-    const ids = await recordIds(kind, range);
-    if (range.prefix === "m/") await client.txn({ checks: [], commands: [remove("m/from"), put("m/to", "1")] });
-    return ids;
+  const { read } = store;
+  t.mock.method(store, "read", async (kind, ids) => {
+    if (ids.includes("m/from")) await client.txn({ checks: [], commands: [remove("m/from"), put("m/to", "1")] });
+    return read(kind, ids);
   });
   assert.deepEqual(keysOf(await client.snapshot({ prefix: "m/" })), ["m/to"]);
 });
