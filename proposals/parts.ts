@@ -50,6 +50,7 @@ import { createBackpressure } from "./write/backpressure.ts";
 import { createWriteBatcher, type WriteBatcher } from "./write/batch.ts";
 import { createContention } from "./write/contention.ts";
 import { leadOrLeave } from "./write/lead.ts";
+import { createPredecessors } from "./write/predecessors.ts";
 import { createProposer } from "./write/propose.ts";
 import { createSlots } from "./write/slots.ts";
 import { submitBatch } from "./write/submit.ts";
@@ -151,7 +152,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
 
 function buildWriteBatcher(ctx: Context): WriteBatcher {
   const { clock, limits, meter, stop } = ctx;
-  const owner = { slots: createSlots(ctx), contention: createContention(ctx), backpressure: createBackpressure(ctx) };
+  const predecessors = createPredecessors(ctx);
+  const owner = { slots: createSlots(ctx), contention: createContention(ctx), backpressure: createBackpressure(ctx), predecessors };
   return createWriteBatcher({
     clock,
     limits,
@@ -160,7 +162,11 @@ function buildWriteBatcher(ctx: Context): WriteBatcher {
     submitBatch: (requests, contended) => submitBatch(ctx, owner, requests, contended),
     lead: (own) => leadOrLeave(ctx, owner.contention, own),
     awaitExecution: (id, deadlineMs) => ctx.waiters.wait(id, deadlineMs - clock.monotonicMs()),
-    awaitOutcome: (id, traces, deadlineMs) => awaitOutcome(ctx, id, traces, deadlineMs),
+    async awaitOutcome(own, traces, deadlineMs) {
+      const outcome = await awaitOutcome(ctx, own, traces, deadlineMs);
+      if (outcome.kind === "executed") predecessors.acknowledge(own.id, own.predecessors);
+      return outcome;
+    },
   });
 }
 

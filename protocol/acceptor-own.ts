@@ -17,7 +17,7 @@ import {
   type VoterState,
   voterStateOf,
 } from "./epoch-fence.ts";
-import { covers } from "./frontier.ts";
+import { covers, maxFrontier } from "./frontier.ts";
 import { ownerOf } from "./ids.ts";
 import { blankInstance, type CommitInput, commitInstance, getInstance, putInstance } from "./instance.ts";
 import { fixedLimits, type Limits } from "./limits.ts";
@@ -29,13 +29,15 @@ import type { Ballot, CommitPath, Deps, Epoch, InstanceId, InstanceRecord, Paylo
 /**
  * Steps 9-11: takes an unused slot of this replica's own column for `payload`, with every conflict known here as its deps. The reply has
  * the instance's payload, which may have gained an entry (TOMBSTONES step 3).
+ *
+ * @param input.predecessors further dependencies, all of which are executed here (step 10a)
  */
 export function submit(
   view: View,
-  input: { id: InstanceId; payload: Payload },
+  input: { id: InstanceId; payload: Payload; predecessors?: Deps },
   limits: Limits,
 ): Step<{ kind: "submitted"; payload: Payload; deps: Deps } | { kind: "slotTaken" } | RefusedByEpoch> {
-  const { id } = input;
+  const { id, predecessors = NO_DEPS } = input;
   const state = voterStateOf(view);
   const refused = refusesNew(state);
   if (refused !== null) return { reply: refused, writes: [] };
@@ -49,11 +51,11 @@ export function submit(
     return { reply: { kind: "slotTaken" }, writes: [] };
   }
   const payload = withAbove(view, link, input.payload);
-  // Step 10.
+  // Steps 10 and 10a.
   const { conflicts, writes } = register(view, { id, payload, known: progress.executed, progress }, limits);
   const deps = makeDeps(
-    progress.executed,
-    conflicts.filter((other) => !inSettled(link.settled, other)),
+    maxFrontier([progress.executed, predecessors.floor]),
+    [...conflicts, ...predecessors.explicit].filter((other) => !inSettled(link.settled, other)),
   );
   // Step 11.
   const record: InstanceRecord = {

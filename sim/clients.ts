@@ -141,6 +141,7 @@ async function call({ world, workload }: ClientDeps, process: Process, operation
       const response = await within(world, timeoutMs * 1.5, replica.propose({ commands, idempotencyKey, timeoutMs }));
       if (response?.outcome.kind === "idempotencyKeyExpired") refuseOld([response.instance]);
       else if (response !== null) operation.response = { kind: "done", outcome: response.outcome };
+      if (response !== null) operation.acknowledged = { server: process.name, instance: response.instance };
     }
   } catch (error) {
     if (!(error instanceof EpoxyError)) violate(world, "crash", `a client got ${error instanceof Error ? error.stack : error}`);

@@ -1,6 +1,6 @@
 /** The clients' requests and responses, for the checker. Times are virtual milliseconds on one clock. */
 import type { ListPage } from "../proposals/api.ts";
-import type { Command, EntryOutcome, Key, KeyState } from "../protocol/types.ts";
+import type { Command, EntryOutcome, InstanceId, Key, KeyState } from "../protocol/types.ts";
 
 export type ClientRequest =
   | {
@@ -36,4 +36,6 @@ export type Operation = {
   readonly skipsCounters?: boolean;
   endMs: number | null;
   response: ClientResponse;
+  /** The process that responded to a proposal, and the instance that carried it. */
+  acknowledged?: { readonly server: string; readonly instance: InstanceId };
 };

@@ -18,6 +18,7 @@ import { type OpenSince, overdue, unfinished } from "./invariants/convergence.ts
 import { leaseLeft } from "./invariants/lease-rules.ts";
 import type { Mirror } from "./invariants/ledger.ts";
 import { createObserver, type Observer } from "./invariants/observer.ts";
+import { checkConsecutive } from "./invariants/order-rules.ts";
 import { verifyProgress } from "./invariants/progress-rules.ts";
 import { verifyVersions } from "./invariants/version-rules.ts";
 import { verifyHistory } from "./linearizable.ts";
@@ -133,6 +134,7 @@ export async function runSeed(options: RunOptions): Promise<RunResult> {
     untune();
   }
   if (world.violation === null) verifyVersions(world, history);
+  if (world.violation === null) checkConsecutive(observer.ledger, history);
   const verdict = world.violation === null ? verifyHistory(history, observer.ledger, !plan.workload.purgesTombstones) : null;
   if (verdict?.kind === "violation") violate(world, "I14", verdict.reason);
   let undecided = verdict?.kind === "unknown" ? verdict.reason : null;

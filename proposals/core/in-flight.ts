@@ -16,6 +16,8 @@ export type InFlightProposal = {
   readonly submittedMs: number;
   /** The W3C traceparents of its requests, if they have any. */
   readonly traces: ReadonlySet<string> | undefined;
+  /** The acknowledged instances that its D0 lists (PROPOSAL 10a), in ascending order. */
+  readonly predecessors: readonly InstanceId[];
   /** Null until this process has executed the instance. */
   readonly outcome: ProposalOutcome | null;
 };
@@ -24,7 +26,7 @@ export type InFlight = {
   readonly proposals: ReadonlyMap<InstanceId, InFlightProposal>;
   /** The instances that this process is committing as their owner. That continues after their clients have timed out. */
   readonly leading: ReadonlySet<InstanceId>;
-  add(id: InstanceId, traces: ReadonlySet<string>): InFlightProposal;
+  add(id: InstanceId, traces: ReadonlySet<string>, predecessors: readonly InstanceId[]): InFlightProposal;
   /** Does nothing if no client waits for the instance any more. */
   complete(id: InstanceId, outcome: ProposalOutcome): void;
   remove(id: InstanceId): void;
@@ -40,8 +42,8 @@ export function createInFlight({ clock, meter }: Pick<Ports, "clock" | "meter">)
   return {
     proposals,
     leading,
-    add(id, traces) {
-      const proposal = { submittedMs: clock.monotonicMs(), traces: traces.size > 0 ? traces : undefined, outcome: null };
+    add(id, traces, predecessors) {
+      const proposal = { submittedMs: clock.monotonicMs(), traces: traces.size > 0 ? traces : undefined, predecessors, outcome: null };
       proposals.set(id, proposal);
       return proposal;
     },

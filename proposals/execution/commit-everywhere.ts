@@ -2,6 +2,7 @@
  * Broadcasts a commit to every member, with retries for those that are reachable. An unreachable member gets it by catch-up: the instance
  * stays in the log until the advertised floor of every member has passed it, or the log is truncated.
  */
+import { includesId } from "../../protocol/deps.ts";
 import type { CommittedInstance } from "../../protocol/messages.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
 import { busyMs } from "../core/batch-delay.ts";
@@ -11,11 +12,11 @@ import type { PeerRequestOptions } from "../ports.ts";
 import { type ShortCommit, shortCommitOf, takesShortCommit } from "./short-commit.ts";
 
 export function commitEverywhere(ctx: Context, instance: CommittedInstance): void {
-  // Without explicit dependencies, no client is known to wait for this commit. So it may be delayed as long as the next pre-accept, to
+  // Without a conflict in flight, no client is known to wait for this commit. So it may be delayed as long as the next pre-accept, to
   // share that message.
-  const mayWaitMs =
-    instance.deps.explicit.length === 0 ? ctx.limits.commitWaitMs + busyMs(ctx.clock, ctx.limits.batchPauseMaxMs, ctx.limits) : 0;
-  const traces = ctx.inFlight.proposals.get(instance.id)?.traces;
+  const { traces, predecessors = [] } = ctx.inFlight.proposals.get(instance.id) ?? {};
+  const isUrgent = instance.deps.explicit.some((id) => !includesId(predecessors, id));
+  const mayWaitMs = isUrgent ? 0 : ctx.limits.commitWaitMs + busyMs(ctx.clock, ctx.limits.batchPauseMaxMs, ctx.limits);
   const options = { timeoutMs: timeFor(instance.value, ctx.limits), signal: ctx.stop.signal, mayWaitMs, traces };
   const short = shortCommitOf(ctx, instance);
   for (const to of replicationPeers(ctx)) {

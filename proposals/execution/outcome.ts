@@ -1,6 +1,6 @@
 /** Waits for the outcome of an own instance, on behalf of the clients whose requests it carries (PROPOSAL 56). */
 import { instanceName } from "../../protocol/ids.ts";
-import type { InstanceId, InstanceRecord } from "../../protocol/types.ts";
+import type { Deps, InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 
@@ -11,8 +11,13 @@ export type AwaitedOutcome = ProposalOutcome | { readonly kind: "unknown" };
  * Waits until any process of this replica has executed the instance, or until it is a Nop. Never throws. In this process, `conclude` in
  * execute.ts stores the outcome (`inFlight.complete`) and then ends the wait (`waiters.wake`).
  */
-export async function awaitOutcome(ctx: Context, id: InstanceId, traces: ReadonlySet<string>, deadlineMs: number): Promise<AwaitedOutcome> {
-  const proposal = ctx.inFlight.add(id, traces);
+export async function awaitOutcome(
+  ctx: Context,
+  { id, predecessors }: { readonly id: InstanceId; readonly predecessors: Deps },
+  traces: ReadonlySet<string>,
+  deadlineMs: number,
+): Promise<AwaitedOutcome> {
+  const proposal = ctx.inFlight.add(id, traces, predecessors.explicit);
   try {
     for (;;) {
       const left = deadlineMs - ctx.clock.monotonicMs();

@@ -38,7 +38,7 @@ type Dependencies = Pick<Ports, "clock" | "limits" | "meter"> & {
   /** Resolves once an instance of any owner may have been executed, or at the deadline. Never rejects. */
   readonly awaitExecution: (id: InstanceId, deadlineMs: number) => Promise<void>;
   /** Resolves once the own instance is executed, or at the deadline. Never rejects. */
-  readonly awaitOutcome: (id: InstanceId, traces: ReadonlySet<string>, deadlineMs: number) => Promise<AwaitedOutcome>;
+  readonly awaitOutcome: (own: Submitted, traces: ReadonlySet<string>, deadlineMs: number) => Promise<AwaitedOutcome>;
 };
 
 type Queued = {
@@ -119,7 +119,7 @@ function isFull(queue: readonly Queued[], limits: Limits): boolean {
 function leadBatch(parts: Dependencies, batch: readonly Queued[], own: Submitted): void {
   const traces = new Set<string>();
   for (const { request } of batch) if (request.trace !== null) traces.add(request.trace);
-  const outcome = parts.awaitOutcome(own.id, traces, lastDeadlineMs(batch));
+  const outcome = parts.awaitOutcome(own, traces, lastDeadlineMs(batch));
   void parts.lead(own);
   parts.meter.observe("epoxy_batch_entries", batch.length);
   for (const [index, { resolve }] of batch.entries()) resolve({ id: own.id, index, outcome });

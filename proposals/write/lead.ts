@@ -15,7 +15,14 @@ import { isCommittedHere } from "../sync/fetch.ts";
 import type { Contention } from "./contention.ts";
 import { fastPathDeadlineMs, isFastPathNear } from "./fast-path.ts";
 
-export type Submitted = { readonly id: InstanceId; readonly epoch: Epoch; readonly payload: Payload; readonly deps: Deps };
+export type Submitted = {
+  readonly id: InstanceId;
+  readonly epoch: Epoch;
+  readonly payload: Payload;
+  readonly deps: Deps;
+  /** What step 10a added to `deps`. */
+  readonly predecessors: Deps;
+};
 
 type Conclusion =
   | { readonly kind: "fast" }

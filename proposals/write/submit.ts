@@ -2,6 +2,7 @@
 import { submit } from "../../protocol/acceptor.ts";
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { ownerOf } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
 import type { Deps, Entry, InstanceId, Payload } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "../core/context.ts";
@@ -12,6 +13,7 @@ import { StoreInDoubt, type Transaction } from "../ports.ts";
 import type { Backpressure } from "./backpressure.ts";
 import { type Contention, conflictsWith, groupByConflicts } from "./contention.ts";
 import type { Submitted } from "./lead.ts";
+import type { Predecessors } from "./predecessors.ts";
 import { isClosing, nothingProposed } from "./refusals.ts";
 import type { Slots, UsableSlot } from "./slots.ts";
 import { priorityOfRequests } from "./space-priority.ts";
@@ -46,7 +48,12 @@ export type SubmittedBatch = ({ readonly own: Submitted } | { readonly own: null
   readonly others: readonly (readonly ClientRequest[])[];
 };
 
-type Owner = { readonly slots: Slots; readonly contention: Contention; readonly backpressure: Backpressure };
+type Owner = {
+  readonly slots: Slots;
+  readonly contention: Contention;
+  readonly backpressure: Backpressure;
+  readonly predecessors: Predecessors;
+};
 
 /**
  * Makes the pre-accept durable here. Waits while the epoch changes or no quorum is reachable. With "separate", requests on contended
@@ -84,8 +91,9 @@ export async function submitBatch(
         owner.slots.markUsed(reply.slot);
         owner.backpressure.submitted(reply.deps);
         const { id, epoch } = reply.slot;
+        const { payload, deps, predecessors } = reply;
         ctx.failpoint?.("submitted");
-        return { own: { id, epoch, payload: reply.payload, deps: reply.deps }, requests: reply.chosen, others: reply.others };
+        return { own: { id, epoch, payload, deps, predecessors }, requests: reply.chosen, others: reply.others };
       }
       case "heldBack":
         if (held !== null) owner.slots.putBack(held);
@@ -150,7 +158,8 @@ async function submitOnce(
       const isUncontended = contended === "keep" || owner.contention.conflictsOf(tx, everything, id) === null;
       const { chosen, others } = isUncontended ? { chosen: present, others: [] } : sort(owner.contention, tx, present, id);
       const payload = isUncontended ? everything : payloadOf(chosen);
-      const step = submit(tx, { id, payload }, ctx.limits);
+      const predecessors = owner.predecessors.current(ownerOf(id));
+      const step = submit(tx, { id, payload, predecessors }, ctx.limits);
       // Without this write the next attempt would get the same slot.
       if (step.reply.kind === "slotTaken" && slot.write !== null) tx.put(slot.write);
       if (step.reply.kind !== "submitted") return step.reply;
@@ -164,7 +173,7 @@ async function submitOnce(
         if (before !== null && chosen.includes(requests[i] as ClientRequest)) markResubmitted(tx, before, id);
       });
       setInstance(chosen, id);
-      return { kind: "submitted", slot, deps: step.reply.deps as Deps, payload: step.reply.payload, chosen, others } as const;
+      return { kind: "submitted", slot, deps: step.reply.deps as Deps, payload: step.reply.payload, predecessors, chosen, others } as const;
     }, options);
     if (reply.kind !== "submitted") setInstance([]);
     return reply;

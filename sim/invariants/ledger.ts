@@ -36,6 +36,8 @@ export type Mirror = {
   /** Dependencies with which each instance was pre-accepted here. */
   readonly preAccepted: Map<InstanceId, Deps>;
   readonly positions: Map<Footprint, Position>;
+  /** The instances that it has executed, in order. Each snapshot transfer begins a new list. */
+  readonly executions: InstanceId[][];
   replica: ReplicaState | null;
   chain: readonly ChainLink[];
   progress: Progress | null;
@@ -125,6 +127,7 @@ export function createMirror(datacenter: SimDatacenter): Mirror {
     index: new Map(),
     preAccepted: new Map(),
     positions: new Map(),
+    executions: [[]],
     replica: null,
     chain: [],
     progress: null,

@@ -1,10 +1,11 @@
-/** I11 and I12: all replicas execute conflicting commands in the same order, and never before their dependencies. */
+/** I11, I12 and I28: all replicas execute conflicting and consecutive commands in the same order, and never before their dependencies. */
 import { hasDep } from "../../protocol/deps.ts";
 import { chainOutcomeOf } from "../../protocol/epoch-fence.ts";
 import { covers, frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName } from "../../protocol/ids.ts";
 import { inSettled } from "../../protocol/settled.ts";
 import type { Access, Footprint, InstanceId, Slot } from "../../protocol/types.ts";
+import type { Operation } from "../history.ts";
 import { broken, footprintsOf, type Ledger, type Mirror, type Position } from "./ledger.ts";
 
 const START: Position = { writes: 0, reads: 0, readSum: 0, adds: 0, addSum: 0 };
@@ -21,6 +22,7 @@ export function checkExecuted(ledger: Ledger, mirror: Mirror, ids: readonly Inst
     }
     if (!ledger.executed.has(id)) ledger.executed.set(id, ledger.world.schedule.nowMs());
     if (decided.value === "nop") continue;
+    mirror.executions.at(-1)?.push(id);
     for (const [footprint, access] of footprintsOf(ledger, id, decided.value)) step(ledger, mirror, { id, footprint, access });
     checkDeps(ledger, mirror, id);
   }
@@ -112,6 +114,7 @@ function orderOf(ledger: Ledger, footprint: Footprint) {
 /** Derives a snapshot's position from its executed set, which must be a prefix of the global order. */
 export function placeSnapshot(ledger: Ledger, mirror: Mirror): void {
   mirror.positions.clear();
+  mirror.executions.push([]);
   for (const [footprint, { writes, places }] of ledger.order) {
     const done = writes.filter((id) => isExecuted(mirror, id)).length;
     const gap = writes.findIndex((id) => !isExecuted(mirror, id));
@@ -130,5 +133,28 @@ export function placeSnapshot(ledger: Ledger, mirror: Mirror): void {
       if (access !== "write") advance(at, id, access);
     }
     mirror.positions.set(footprint, at);
+  }
+}
+
+/** I28: no replica has executed a proposal after one that the same server received once it had acknowledged the first. */
+export function checkConsecutive(ledger: Ledger, history: readonly Operation[]): void {
+  const proposals = new Map<InstanceId, Operation[]>();
+  for (const operation of history) {
+    const id = operation.acknowledged?.instance;
+    if (id !== undefined) proposals.set(id, [...(proposals.get(id) ?? []), operation]);
+  }
+  for (const mirror of ledger.mirrors.values()) for (const ids of mirror.executions) checkSequence(ledger, mirror, ids, proposals);
+}
+
+function checkSequence(ledger: Ledger, mirror: Mirror, ids: readonly InstanceId[], proposals: ReadonlyMap<InstanceId, Operation[]>): void {
+  /** Of the proposals executed so far, the one that each server received last. */
+  const latest = new Map<string, { readonly id: InstanceId; readonly startMs: number }>();
+  for (const { acknowledged, startMs, endMs } of ids.flatMap((id) => proposals.get(id) ?? [])) {
+    if (acknowledged === undefined || endMs === null) continue;
+    const { server, instance: id } = acknowledged;
+    const other = latest.get(server);
+    if (other === undefined || other.startMs < startMs) latest.set(server, { id, startMs });
+    else if (endMs < other.startMs)
+      broken(ledger, mirror, "I28", `${instanceName(other.id)} was executed before its predecessor ${instanceName(id)}`, [id, other.id]);
   }
 }

@@ -2,13 +2,15 @@
 import { fastCommit, selfAccept, startRecovery, stepAcceptor, submit } from "../../protocol/acceptor.ts";
 import { InvariantViolation } from "../../protocol/assert.ts";
 import { ownerBallot } from "../../protocol/ballot.ts";
-import { instanceName } from "../../protocol/ids.ts";
+import { hasDep, makeDeps } from "../../protocol/deps.ts";
+import { frontierOf } from "../../protocol/frontier.ts";
+import { instanceName, slotOf } from "../../protocol/ids.ts";
 import { defaultLimits as limits } from "../../protocol/limits.ts";
 import type { AcceptorReply, AcceptorRequest } from "../../protocol/messages.ts";
 import { concludePreAccepts } from "../../protocol/owner.ts";
-import type { Ballot, Deps, ReplicaId } from "../../protocol/types.ts";
+import type { Ballot, Deps, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { checkCommit, checkFast, checkProposal, checkReply, checkStep, same, Violation } from "./checks.ts";
-import { type Local, viewOf, withWrites } from "./local.ts";
+import { type Local, recordOf, viewOf, withWrites } from "./local.ts";
 import { type Facts, type Oks, proposed, type Round, replaced, sentByOwner } from "./network.ts";
 import { ballotOf, EPOCH, type Instance, type Setup } from "./setup.ts";
 import { pairs, subsets } from "./subsets.ts";
@@ -78,11 +80,21 @@ function deliveries({ setup, instance, facts, oks, local }: Place): OwnerOutcome
 function submits({ setup, instance, facts, oks, local }: Place): OwnerOutcome[] {
   if (facts.initial !== null) return [];
   const { id, payload } = instance;
-  const { reply, writes } = submit(viewOf(setup, local), { id, payload }, limits);
+  const acknowledged = setup.bound.predecessors ? committedCommands(setup, local) : [];
+  const prefix = acknowledged.filter((other, i) => slotOf(other) === i + 1).length;
+  const predecessors = makeDeps(frontierOf([[local.self, prefix]]), acknowledged);
+  const { reply, writes } = submit(viewOf(setup, local), { id, payload, predecessors }, limits);
   if (reply.kind !== "submitted") return [];
+  if (!acknowledged.every((other) => hasDep(reply.deps, other))) throw new Violation("I28", "D0 lacks a predecessor");
   const label = `${local.self} submits ${instanceName(id)}`;
   const received = replaced(oks, local.self - 1, reply.deps);
   return [{ label, facts: { ...facts, initial: reply.deps }, oks: received, round: null, local: withWrites(local, writes) }];
+}
+
+/** Those of this replica's own column, in ascending order. */
+function committedCommands({ instances }: Setup, local: Local): InstanceId[] {
+  const records = instances.flatMap(({ id, owner }) => (owner === local.self ? (recordOf(local, id) ?? []) : []));
+  return records.filter(({ phase, value }) => phase === "committed" && value !== "nop").map(({ id }) => id);
 }
 
 /** Steps 16 to 20, on any set of replies that the owner may have received so far. */

@@ -7,6 +7,12 @@ function bound(name: string, n: number, commands: readonly CommandPlan[], more: 
   return { name: `n=${n}, ${name}`, n, commands, phantoms: false, sharedCounters: false, ...more };
 }
 
+/** Two commands of one owner on different keys, and a third one that conflicts with the second, if `recoveries` has three counts. */
+function consecutive(n: number, recoveries: readonly number[]): Bound {
+  const commands = recoveries.map((count, i) => plan(i < 2 ? 1 : 2, i === 0 ? "k" : "l", count));
+  return bound(`${commands.length} commands with predecessors, ${recoveries.join("+")} recoveries`, n, commands, { predecessors: true });
+}
+
 /** `isSmall`: it has few enough states for the slow tests to visit them all. `isMedium`: only `npm run explore` does. */
 export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean; readonly isMedium?: true }[] = [
   { bound: conflicting(3, [2]), isSmall: true },
@@ -24,6 +30,8 @@ export const bounds: readonly { readonly bound: Bound; readonly isSmall: boolean
     isSmall: false,
     isMedium: true,
   },
+  { bound: consecutive(3, [1, 1]), isSmall: false },
+  { bound: consecutive(3, [0, 1, 0]), isSmall: false },
   { bound: conflicting(4, [1]), isSmall: true },
   { bound: conflicting(4, [1, 0]), isSmall: false },
   { bound: conflicting(4, [1, 1]), isSmall: false },
@@ -44,6 +52,7 @@ export const walked: readonly Bound[] = [
   conflicting(7, [1, 1]),
   conflicting(3, [1, 1, 1]),
   conflicting(5, [1, 1, 1]),
+  consecutive(5, [1, 1, 1]),
   ...[conflicting(3, [2, 2]), conflicting(5, [2, 2])].map(
     (each): Bound => ({ ...each, name: `${each.name} after a relay`, votesFirst: true }),
   ),

@@ -83,6 +83,7 @@ export function checkProposal(instance: Instance, { initial }: Facts, chosen: Ch
   hold("I5", same(chosen.value, instance.payload), () => "another payload than the owner's is proposed");
   const missing = initial?.explicit.filter((id) => !chosen.deps.explicit.includes(id)) ?? [];
   hold("I6", missing.length === 0, () => "a proposed value lacks an initial dependency");
+  hold("I6", same(chosen.deps.floor, initial?.floor), () => "a proposed value has another floor than D0");
 }
 
 /** I9: a fast quorum agreed with the owner before it committed. */

@@ -29,6 +29,8 @@ export type Bound = {
    * overtakes most PreAccepts, and few walks reach rules k and l.
    */
   readonly votesFirst?: true;
+  /** An owner has acknowledged each of its commands that it knows to be committed (PROPOSAL 10a). */
+  readonly predecessors?: true;
 };
 
 /** One command as the exploration sees it. */

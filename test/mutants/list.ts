@@ -9,6 +9,7 @@ import { knownPitfalls } from "./known-pitfalls.ts";
 import { leases } from "./leases.ts";
 import { lists } from "./lists.ts";
 import type { Mutant } from "./mutant.ts";
+import { predecessors } from "./predecessors.ts";
 import { progress } from "./progress.ts";
 import { protocolRules } from "./protocol-rules.ts";
 import { shortCommits } from "./short-commits.ts";
@@ -21,6 +22,7 @@ export const mutants: readonly Mutant[] = [
   ...protocolRules,
   ...finishedWrites,
   ...voterCommits,
+  ...predecessors,
   ...progress,
   ...hedging,
   ...BACKOFF_MUTANTS,

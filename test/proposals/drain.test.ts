@@ -45,7 +45,7 @@ describe("65a, 65b: in an epoch that is over", () => {
 
   test("an instance with clients here is recovered at once, though its owner's round was abandoned", () => {
     const { ctx, recovery, at } = drainingReplica();
-    ctx.inFlight.add(own, new Set());
+    ctx.inFlight.add(own, new Set(), []);
     assert.equal(recoveredAt(recovery, at, own), 0);
   });
 
