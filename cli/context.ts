@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import { type Bytes, type Client, type ClientOptions, type Credential, createClient, textOf } from "../epoxy-client/src/client.ts";
+import { type Bytes, type ClientOptions, type Credential, createClient, type FullClient, textOf } from "../epoxy-client/src/client.ts";
 import { unknownVariables } from "../input/unknown-variables.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
@@ -20,13 +20,13 @@ export type GlobalOptions = CredentialOptions & {
   readonly timeout?: string;
 };
 export type Context<Options = Record<string, unknown>> = {
-  readonly client: Client;
+  readonly client: FullClient;
   readonly endpoints: readonly string[];
   /**
    * Creates a client for this address only. It sends the token only if the user gave this address, since others can change those in the
    * list of members.
    */
-  readonly at: (url: string) => Client;
+  readonly at: (url: string) => FullClient;
   /** Whether the user gave this address. */
   readonly isGiven: (url: string) => boolean;
   /** The value of `--timeout`, if it was given. Without it, a membership change has a longer timeout than other calls. */
@@ -53,8 +53,8 @@ export function withClient<Options = Record<string, unknown>>(act: Act<Options>)
     const options = { ...command.opts(), ...shared } as Options & GlobalOptions;
     for (const warning of unknownVariables(io().env)) note(`epoxy: ${warning}`);
     const common = { ...endpointOptions(shared), ...followCredentials(shared) };
-    const clients: Client[] = [];
-    const make = (options: ClientOptions<Credential>): Client => {
+    const clients: FullClient[] = [];
+    const make = (options: ClientOptions<Credential>): FullClient => {
       const made = (io().createClient ?? createClient)(options);
       clients.push(made);
       return made;

@@ -10,7 +10,7 @@ import { note, quote } from "./output.ts";
 type ForeignCommand = { readonly words: string; readonly runs: string } | { readonly words: string; readonly instead: string };
 
 const ACCESS = "Epoxy has no users or roles. Tokens are in the servers' settings, and are given with --token-file or EPOXY_TOKEN";
-const HISTORY = "The console shows a key's recent versions in its History tab, and `epoxy list --deleted` shows deleted values";
+const HISTORY = "`epoxy history KEY` lists a key's recent versions, and `epoxy list --deleted` shows deleted values";
 const COMPACTION = `earlier values stay in the change stream, which is trimmed automatically. ${HISTORY}. \`epoxy members purge-tombstones\` explains how to purge tombstones`;
 
 const FOREIGN_COMMANDS: readonly ForeignCommand[] = [
@@ -60,7 +60,7 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^epoxy (get|del): .*(option '--from-key|too many arguments)/, "Epoxy has no key ranges: give one key, or a prefix with --prefix."],
   [/^epoxy (cp|mv): .*option '--?(r|R|recursive|recurse)'/, "Use --prefix for a folder."],
   [/^epoxy (cp|mv): .*option '(-f|--force)'/, "Use --overwrite."],
-  [/^epoxy get: .*option '--rev/, `A read returns the current value. ${HISTORY}.`],
+  [/^epoxy get: .*option '--rev/, `A read returns the current value. ${HISTORY}. Print a version with \`epoxy history KEY --version N\`.`],
   [/^epoxy watch: .*option '--rev/, "Resume with --after POSITION, the id of an event in `epoxy watch --json`."],
   [/^epoxy watch: .*option '--prev-kv/, "Use --previous."],
   [/^epoxy watch: .*option '-(type|key|prefix)/, "Use `epoxy watch PREFIX` or `epoxy watch --key KEY`."],

@@ -1,7 +1,7 @@
 /** The standard streams, environment and exit code of a command. They are the process's own, unless the caller supplies others. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Readable, Writable } from "node:stream";
-import type { Client, ClientOptions, Credential } from "../epoxy-client/src/client.ts";
+import type { ClientOptions, Credential, FullClient } from "../epoxy-client/src/client.ts";
 
 export type Output = Writable & { readonly isTTY?: boolean; readonly columns?: number };
 export type Io = {
@@ -10,7 +10,7 @@ export type Io = {
   readonly stderr: Output;
   readonly env: NodeJS.ProcessEnv;
   /** Replaces the library's `createClient`, for example to run the timeouts on another clock. */
-  readonly createClient?: (options: ClientOptions<Credential>) => Client;
+  readonly createClient?: (options: ClientOptions<Credential>) => FullClient;
   exitCode?: number | string | null | undefined;
 };
 

@@ -32,6 +32,7 @@ import { addConsoleRoutes } from "./routes/console.ts";
 import { addDeletionsRoute } from "./routes/deletions.ts";
 import { addDocsRoutes } from "./routes/docs.ts";
 import { addHealthRoutes } from "./routes/health.ts";
+import { addHistoryRoute } from "./routes/history.ts";
 import { addInstanceRoutes } from "./routes/instances.ts";
 import { addKvRoutes, hideKey, ignoreTypeOfValue } from "./routes/kv.ts";
 import { addLeaseRoutes } from "./routes/leases.ts";
@@ -121,6 +122,7 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addListRoutes(app, deps, admission);
   addCollectRoute(app, deps, admission);
   addDeletionsRoute(app, deps, admission);
+  addHistoryRoute(app, deps, admission);
   await addKvRoutes(app, deps, admission);
   addLeaseRoutes(app, deps, admission);
   addMultiplexedRoute(app, deps, { admission, observers });

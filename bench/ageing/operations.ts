@@ -15,6 +15,7 @@ const NATIVE_PATHS = [
   ...LIST_OPTIONS.map((query) => `/v1/kv?prefix=jobs/${query}`),
   "/v1/kv?delimiter=/",
   "/v1/deletions?prefix=jobs/",
+  "/v1/history?key={key}",
   ...["/v1/leases", "/v1/leases/{lease}", "/v1/cluster", "/readyz", "/metrics"],
   ...["session", "overview", "leases", "token-base"].map((path) => `/console/${path}`),
   ...["prefix=jobs/", "search=open", "contains=v"].map((query) => `/console/keys?${query}`),

@@ -31,6 +31,7 @@ function checkGet(get: Command): void {
 export function registerDataCommands(program: Command): void {
   registerSingleKeyCommands(program);
   registerManyKeyCommands(program);
+  registerHistoryCommands(program);
   registerMoveCommands(program);
   registerStreamCommands(program);
 }
@@ -159,6 +160,29 @@ function registerManyKeyCommands(program: Command): void {
       "\nNo newer write is overwritten, and keys that had a lease or a lock stay deleted.\nWithout --since, keys that were moved away or deleted long ago come back too.\n`epoxy list PREFIX --deleted` shows what would be restored.\n\nExamples:\n  epoxy undelete greeting\n  epoxy undelete user/ --prefix --since 15m",
     )
     .action(async (...all) => (await import("./undelete.ts")).undelete(...all));
+}
+
+function registerHistoryCommands(program: Command): void {
+  withKey(program.command("history <key>"))
+    .description("list the kept versions of a key with their times, the newest first; exit code 3 if there is none")
+    .option("--limit <n>", "list at most this many versions (default: 20)")
+    .addOption(new Option("--version <version>", "print the whole value of this version, as `epoxy get` does").conflicts("limit"))
+    .addOption(
+      new Option("--read <mode>", "local needs no quorum, but may be stale (default: linearizable)").choices(["linearizable", "local"]),
+    )
+    .addHelpText("after", "\nExamples:\n  epoxy history greeting\n  epoxy history greeting --version 3 > old.txt")
+    .action(async (...all) => (await import("./history.ts")).history(...all));
+  withKey(program.command("rollback <key>"))
+    .description("write an earlier version of a key again; exit code 3 if that is refused or the key changes meanwhile")
+    .requiredOption("--to <version>", "a version that `epoxy history` lists; a deletion deletes the key")
+    .option("--if-version <version>", "write only if the key has this version")
+    .option("--permanent", "write the key without a lease, even if it has one or that version had one")
+    .option("--leased", "also replace a key with a lease other than that of put --ttl; be sure that it is not a lock")
+    .addHelpText(
+      "after",
+      "\nThe key keeps its current lease. Locks are refused.\n\nExamples:\n  epoxy rollback greeting --to 3\n  epoxy rollback greeting --to 3 --if-version 5",
+    )
+    .action(async (...all) => (await import("./history.ts")).rollback(...all));
 }
 
 function registerMoveCommands(program: Command): void {

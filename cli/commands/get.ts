@@ -8,7 +8,7 @@ import { io } from "../io.ts";
 import { absence, json, note, show, write } from "../output.ts";
 
 /** On a terminal, prints text with control characters escaped, or base64, followed by a newline. Files and pipes get the exact bytes. */
-function print(value: WireBytes): void {
+export function printValue(value: WireBytes): void {
   if (!io().stdout.isTTY) io().stdout.write(fromWire(value));
   else {
     const consul = consulValueOf(value);
@@ -23,7 +23,7 @@ export const get = withClient<{ readonly read?: ReadMode; readonly maxAge?: stri
     try {
       const found = await client.get(key, { read: options.read, maxAgeMs: maxAgeOf(options), mustExist: true });
       if (asJson) json(found);
-      else print(found?.value ?? "");
+      else printValue(found?.value ?? "");
       return exit.done;
     } catch (error) {
       // Any server returns `notFound` for an unknown path. Only a `notFound` about a key has a version.

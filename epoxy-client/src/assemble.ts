@@ -1,12 +1,14 @@
 /** Builds a client from its parts, over a given transport and clock. */
 import { withoutUser } from "../../input/without-user.ts";
 import { createAdministration } from "./administration.ts";
+import type { Bytes, WireBytes } from "./bytes.ts";
 import { createCaches } from "./cache.ts";
 import { createOwnCluster } from "./cluster-id.ts";
 import { createCommands, type Invoke } from "./commands.ts";
 import { createElections } from "./elections.ts";
 import { createEndpoints } from "./endpoints.ts";
 import { createHedging, type HedgeMode, hedgeModeOf } from "./hedging.ts";
+import { type HistoryOptions, readHistory } from "./history.ts";
 import { closeGraceMs, createHoldings } from "./holdings.ts";
 import type { Ports } from "./http.ts";
 import { createKeys } from "./keys.ts";
@@ -17,6 +19,7 @@ import { createMultiplexer } from "./multiplexer.ts";
 import { checkOptions, maxAttemptsOf, type Names } from "./options.ts";
 import { createRequestKeys } from "./request-keys.ts";
 import { createReservations } from "./reservations.ts";
+import { type RollbackOptions, rollBack } from "./rollback.ts";
 import { createSnapshot } from "./snapshot.ts";
 import { createThrottle } from "./throttle.ts";
 import { createToken } from "./token.ts";
@@ -119,14 +122,23 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
   const holdings = createHoldings(transport, readKey);
   const lists = createLists(invoke);
   const writes = { checkAndSet: commands.checkAndSet, txn: commands.txn, txnOnRelease: createCommands(invokeRelease).txn };
+  const administration = createAdministration(invoke, endpoints);
   const client = {
     ...commands,
     ...keys,
     update: createUpdate({ readKey, ...keys }, transport.timeoutMs, runtime),
+    /** The versions of a key that one datacenter still keeps, the newest first. */
+    history: (key: Bytes | WireBytes, given?: HistoryOptions) => readHistory(administration, key, given),
+    /**
+     * Writes the value of an earlier version again, unless the key changes during the call. The key keeps its lease.
+     * @throws NothingHappened `rollbackRefused`, or `preconditionFailed` for a conflict
+     */
+    rollback: (key: Bytes | WireBytes, version: number, given?: RollbackOptions) =>
+      rollBack({ ...administration, ...commands, ...keys }, key, version, given),
     ...createReservations({ readKey, ...commands }, { timeoutDefaultMs: transport.timeoutMs, endpoints: endpoints.length }, runtime),
     ...leases,
     ...createElections({ transport, holdings, keepLease, readKey, listAll: lists.listAll, ...writes }),
-    ...createAdministration(invoke, endpoints),
+    ...administration,
     ...lists,
     snapshot: createSnapshot(transport),
     /**

@@ -1,7 +1,7 @@
 /** The export that the command and the console share. */
 import { createCopyFilter } from "../../input/consul-entries.ts";
 import { exportLines } from "../../input/json-lines.ts";
-import type { Client, ListOptions } from "./client.ts";
+import type { Client, FullClient, ListOptions } from "./client.ts";
 import { RequestError } from "./errors.ts";
 import type { KeyResponse, ListResponse } from "./types.ts";
 
@@ -50,7 +50,7 @@ export async function exportPrefix(client: Pick<Client, "list">, { prefix, read,
 
 /** Exports nothing until the snapshot is complete. It never falls back to a local read. */
 export async function exportSnapshot(
-  client: Pick<Client, "snapshot">,
+  client: Pick<FullClient, "snapshot">,
   { prefix, read = "linearizable", signal, onPage }: ExportOptions,
 ): Promise<ExportReport> {
   const { entries, position } = await client.snapshot({ prefix, read, signal });

@@ -6,7 +6,7 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { previousWeight } from "../../protocol/wire/weight.ts";
 import type { AppDeps } from "../http/app-deps.ts";
-import { type SearchDeps, searchChanges, streamName } from "./search.ts";
+import { ownCursor, type SearchDeps, searchChanges, streamName } from "./search.ts";
 
 export type DeletionsPage = {
   readonly deletions: readonly (Deletion & { readonly atMs: number })[];
@@ -33,12 +33,10 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
     throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`);
   }
   const stream = `${streamName(deps)}:`;
-  if (cursor !== undefined && !cursor.startsWith(stream))
-    throw new EpoxyError("badRequest", "the cursor is not from this datacenter's change stream: start again", { where: "query.cursor" });
   const newest = new Map<Key, DeletionsPage["deletions"][number]>();
   let bytes = 0;
   const searched = await searchChanges(deps, {
-    cursor: cursor?.slice(stream.length),
+    cursor: ownCursor(deps, cursor),
     itemsOf: (change) => deletionsOf(change).filter(({ key }) => key !== "" && isWanted(key)),
     take(deletion, change) {
       if (newest.has(deletion.key)) return "more";

@@ -1,5 +1,6 @@
 /** Searches this datacenter's change stream backwards. It has no index by key, so each request covers a bounded part of it. */
 import { changeBytes, FIRST_PAGE_SIZE, READ_TOGETHER, sumOf } from "../../proposals/core/page-size.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
 import type { Change } from "../../protocol/types.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { expected } from "../http/json.ts";
@@ -31,6 +32,13 @@ const SEARCH_MS_MAX = 1_000;
 /** Identifies the storage that positions refer to. Positions from another datacenter, or from before a restore, are meaningless here. */
 export function streamName({ replica }: Pick<AppDeps, "replica">): string {
   return replica.report().incarnation.slice(0, 12);
+}
+
+/** Strips the name of the stream from a cursor of the public API. @throws EpoxyError badRequest if it names another stream */
+export function ownCursor(deps: Pick<AppDeps, "replica">, cursor: string | undefined): string | undefined {
+  const start = `${streamName(deps)}:`;
+  if (cursor === undefined || cursor.startsWith(start)) return cursor?.slice(start.length);
+  throw new EpoxyError("badRequest", "the cursor is not from this datacenter's change stream: start again", { where: "query.cursor" });
 }
 
 /** Positions are `0-N`, and N grows by one for each change. @throws EpoxyError badRequest */

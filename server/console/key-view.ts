@@ -8,10 +8,10 @@ import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, InstanceId, InstanceRecord, Key, LeaseId } from "../../protocol/types.ts";
 import { earlierFirst } from "../../protocol/value.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
+import { writesOf } from "../changes/history.ts";
 import { searchChanges } from "../changes/search.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { type JsonBytes, keyToJson } from "../http/json.ts";
-import { writesOf } from "./key-history.ts";
 import { previewOf, type ValuePreview } from "./value-preview.ts";
 
 export type KeyView = {

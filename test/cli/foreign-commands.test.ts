@@ -53,8 +53,8 @@ test("the kv commands keep a leading slash, and warn that consul strips it", asy
 const refused: readonly (readonly [string, RegExp])[] = [
   ["snapshot restore f", /epoxy restore FILE --store URL/],
   ["lease keep-alive 1", /epoxy lease renew ID/],
-  ["--json compact 7", /trimmed automatically.*console.*History/],
-  ["get k --rev 1", /console.*History/],
+  ["--json compact 7", /trimmed automatically.*epoxy history KEY/],
+  ["get k --rev 1", /epoxy history KEY/],
   ["user add root", /--token-file/],
   ["kv put k @file", /epoxy put KEY - < file/],
   ["kv put --base64 aw== dg==", /applies to the key/],

@@ -122,6 +122,7 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/kv",
     "/v1/kv/{key}",
     "/v1/deletions",
+    "/v1/history",
     "/v1/leases",
     "/v1/leases/{id}",
     "/v1/leases/{id}/release",

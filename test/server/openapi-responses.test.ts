@@ -100,6 +100,8 @@ async function callKeyRoutes(call: Call, lease: string): Promise<void> {
   await call("deleteKey", 412, { at: "c", headers: { "if-match": '"9"' } });
   await call("deleteKey", 200, { at: "c" });
   await call("deletePrefix", 200, { query: "prefix=c" });
+  for (const query of ["key=c", "key=c&limit=1&preview=true"]) await call("listVersions", 200, { query });
+  await call("listVersions", 400, { query: "key=c&cursor=x" });
   await call("listDeletions", 200);
   await call("listDeletions", 400, { query: "cursor=x" });
 }

@@ -8,6 +8,7 @@ describe("admission control bounds the pages that are read from the local store"
   const urls = [
     "/v1/kv?prefix=a",
     "/v1/kv?prefix=a&maxAgeMs=60000",
+    "/v1/history?key=a&read=local",
     "/console/keys",
     "/console/key?key=a",
     "/console/key/history?key=a",

@@ -96,3 +96,16 @@ export const wrap =
   (create: typeof epoxy.createClient): typeof epoxy.createClient =>
   (options: epoxy.ClientOptions) =>
     create({ ...options, timeoutMs: 1_000 });
+
+/** A double of the whole client needs none of the later methods, and may have its own members of those names. */
+export function wholeDouble(methods: Omit<epoxy.FullClient, "history" | "rollback" | "snapshot" | "watchBatches">) {
+  const recording = { ...methods, history: ["put"] };
+  const doubles: [Client, ReturnType<typeof epoxy.createClient>, typeof epoxy.createClient] = [recording, methods, () => methods];
+  return doubles;
+}
+
+export async function laterMethods(create: typeof epoxy.createClient): Promise<[epoxy.KeyHistory, epoxy.RollbackResponse]> {
+  const client = create({ endpoints: [] });
+  const { rollback } = create({ endpoints: [] });
+  return [await client.history("key"), await rollback("key", 1)];
+}

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
+import { flagsOf, withHeader, withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
 import { labelOf } from "../../core/bytes.ts";
-import { flagsOf, withHeader, withoutHeader } from "../../core/consul.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";

@@ -1,10 +1,10 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
+import { entriesOf, type HistoryEntry, readHistoryPage } from "../../../epoxy-client/src/history.ts";
 import { consulValueOf, isConsulRecord } from "../../../input/consul-entries.ts";
 import type { ConsulValue } from "../../../input/consul-value.ts";
-import type { HistoryPage, PastVersion } from "../../../server/console/key-history.ts";
-import { withoutHeader } from "../../core/consul.ts";
 import { formatBytes, formatDateTime, formatHour } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
@@ -17,24 +17,29 @@ import type { KeyState, LiveKey } from "./use-key.ts";
 import { formatsOf, Preview, ValueView } from "./value-view.tsx";
 import { WriteDialog } from "./write-dialog.tsx";
 
-type Row = Omit<PastVersion, "instance" | "previous">;
 type Purpose = "View" | "Restore";
-type Opened = { readonly purpose: Purpose; readonly version: number; readonly value: WireBytes; readonly consul: ConsulValue | null };
+type Opened = {
+  readonly purpose: Purpose;
+  readonly version: number;
+  readonly stored: WireBytes;
+  readonly value: WireBytes;
+  readonly consul: ConsulValue | null;
+};
 
 export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly state: KeyState }): JSX.Element {
-  const { get, may, datacenter } = useSession();
+  const { client, may, datacenter } = useSession();
   const { found, error, isSearching, searchOlder } = useHistory(live.key, state.version);
   const [opened, setOpened] = useState<Opened | null>(null);
   const opening = useAction();
-  const open = ({ position, version }: Row, purpose: Purpose): void =>
+  const open = ({ cursor, version }: HistoryEntry, purpose: Purpose): void =>
     opening.run(async () => {
-      const query = { key: live.key, position: String(position), version: String(version) };
-      const { value } = await get<{ value: WireBytes }>("/console/key/value", query);
-      setOpened({ purpose, version, value: withoutHeader(value), consul: consulValueOf(value) });
+      const value = entriesOf(await readHistoryPage(client, live.key, { cursor, version, read: "local" }))[0]?.value;
+      if (value == null) throw new Error(`this datacenter no longer keeps version ${version} of the key`);
+      setOpened({ purpose, version, stored: value, value: withoutHeader(value), consul: consulValueOf(value) });
     });
   const close = (): void => setOpened(null);
   const isRecord = isConsulRecord(live.key);
-  const rows = found === undefined ? [] : rowsOf(found);
+  const rows = found === undefined ? [] : entriesOf(found);
   return (
     <Card title="History">
       <ErrorNotice error={opening.error ?? error} />
@@ -42,6 +47,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
       {rows.length > 0 && <Versions rows={rows} current={state.version} mayRestore={may("write", live.key) && !isRecord} onOpen={open} />}
       {isRecord && <p class="muted">This key is a record of the Consul gateway, so its versions cannot be restored.</p>}
       {found?.cursor === null && <p class="muted">{endOf(rows, datacenter ?? "this datacenter")}</p>}
+      {found?.reachMs !== undefined && <p class="muted">The change stream reaches back to {formatDateTime(found.reachMs)}.</p>}
       {found !== undefined && found.cursor !== null && (
         <div class="actions">
           <button type="button" onClick={searchOlder}>
@@ -63,7 +69,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
           live={live}
           base={state}
           value={opened.value}
-          flags={opened.consul?.flags ?? 0n}
+          past={opened.stored}
           valueLabel={`Restored from version ${opened.version}`}
           verb="Restore"
           onClose={close}
@@ -74,14 +80,7 @@ export function HistoryTab({ live, state }: { readonly live: LiveKey; readonly s
   );
 }
 
-/** The oldest change may have the value that it replaced, even if the change that wrote that value is gone. */
-function rowsOf({ versions }: HistoryPage): readonly Row[] {
-  const oldest = versions.at(-1);
-  if (oldest?.previous == null || oldest.previous.value === null) return versions;
-  return [...versions, { ...oldest.previous, position: oldest.position, origin: null, atMs: null, isHourOnly: false }];
-}
-
-function endOf(rows: readonly Row[], datacenter: string): string {
+function endOf(rows: readonly HistoryEntry[], datacenter: string): string {
   const oldest = rows.at(-1)?.version;
   if (oldest === 1) return "The history is complete: version 1 is the key's first.";
   const end = oldest === undefined ? "No version of this key is" : `The kept history ends at version ${oldest}. Nothing older is`;
@@ -89,14 +88,14 @@ function endOf(rows: readonly Row[], datacenter: string): string {
 }
 
 type VersionsProps = {
-  readonly rows: readonly Row[];
+  readonly rows: readonly HistoryEntry[];
   readonly current: number;
   readonly mayRestore: boolean;
-  onOpen(row: Row, purpose: Purpose): void;
+  onOpen(row: HistoryEntry, purpose: Purpose): void;
 };
 
 function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Element {
-  const button = (row: Row, purpose: Purpose) => (
+  const button = (row: HistoryEntry, purpose: Purpose) => (
     <button type="button" class="small" aria-label={`${purpose} version ${row.version}`} onClick={() => onOpen(row, purpose)}>
       {purpose}
     </button>
@@ -118,7 +117,7 @@ function Versions({ rows, current, mayRestore, onOpen }: VersionsProps): JSX.Ele
       </thead>
       <tbody>
         {rows.map((row) => (
-          <tr key={`${row.position} ${row.version}`}>
+          <tr key={`${row.cursor} ${row.version}`}>
             <th scope="row" data-label="Version">
               {row.version} {row.version === current && <Badge tone="good">Current</Badge>}
             </th>

@@ -1,8 +1,8 @@
 /** Unsaved edits. They are kept in memory for the session, so that following a link loses no text. */
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
 import { binaryOf } from "../../core/bytes.ts";
-import { withoutHeader } from "../../core/consul.ts";
 import { type Session, useSession } from "../../core/session.ts";
 import type { KeyState } from "./use-key.ts";
 import { type EditMode, modeFor, toEditable } from "./value-text.ts";

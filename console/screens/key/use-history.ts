@@ -1,7 +1,7 @@
 /** The versions of a key that have been found so far. New ones are added at the front, and older ones on request. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import type { HistoryPage } from "../../../server/console/key-history.ts";
+import { type HistoryPage, joinPages, readHistoryPage } from "../../../epoxy-client/src/history.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useLoad } from "../../core/use-load.ts";
@@ -20,9 +20,10 @@ const EMPTY_PAGES_MAX = 20;
 const MERGED_MAX = 500;
 
 export function useHistory(key: WireBytes, version: number): History {
-  const { get } = useSession();
+  const { client } = useSession();
   const [found, setFound] = useState<HistoryPage>();
-  const pageAt = (cursor: string | undefined, signal: AbortSignal) => get<HistoryPage>("/console/key/history", { key, cursor }, signal);
+  const pageAt = (cursor: string | undefined, signal: AbortSignal) =>
+    readHistoryPage(client, key, { cursor, signal, read: "local", preview: true });
   const newest = useLoad(async (signal) => {
     const page = await pageAt(undefined, signal);
     setFound((known) => withNewest(known, page));
@@ -41,7 +42,7 @@ export function useHistory(key: WireBytes, version: number): History {
     for (let pages = 0; cursor !== null && pages < EMPTY_PAGES_MAX; pages++) {
       const from = cursor;
       const page = await pageAt(from, unmounted.current.signal);
-      setFound((known) => (known?.cursor === from ? { ...page, versions: [...known.versions, ...page.versions] } : known));
+      setFound((known) => (known?.cursor === from ? joinPages(known, page) : known));
       cursor = page.versions.length === 0 ? page.cursor : null;
     }
   };
@@ -51,7 +52,7 @@ export function useHistory(key: WireBytes, version: number): History {
 /** The known versions are kept only if the page reaches them, so the list never has a hole. */
 function withNewest(known: HistoryPage | undefined, page: HistoryPage): HistoryPage {
   const first = known?.versions[0];
-  const at = page.versions.findIndex(({ position, version }) => position === first?.position && version === first.version);
+  const at = page.versions.findIndex(({ cursor, version }) => cursor === first?.cursor && version === first.version);
   if (known === undefined || at === -1 || known.versions.length >= MERGED_MAX) return page;
   return { ...known, versions: [...page.versions.slice(0, at), ...known.versions] };
 }

@@ -2,13 +2,13 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
 import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
-import { type Session, useSession } from "../../core/session.ts";
+import { type KeyState, readState, replace } from "../../../epoxy-client/src/replace.ts";
+import { useSession } from "../../core/session.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
-import { writeHeld } from "../../core/write-held.ts";
 
-export type KeyState = { readonly value: WireBytes | null; readonly version: number; readonly lease?: string | undefined };
+export type { KeyState };
 export type LiveKey = {
   readonly key: WireBytes;
   readonly state: KeyState | undefined;
@@ -45,7 +45,7 @@ export function useKey(key: WireBytes): LiveKey {
   };
   const refresh = async (signal?: AbortSignal): Promise<KeyState> => {
     const before = newest.current;
-    const found = await readLocal(client, key, signal);
+    const found = await readState(client, key, { read: "local", signal });
     // Purging a tombstone lowers the version, so a read also replaces a higher version unless it raced with an event.
     if (newest.current === before) newest.current = found;
     else advance(found);
@@ -65,15 +65,12 @@ export function useKey(key: WireBytes): LiveKey {
     return () => clearTimeout(poll);
   }, [isPolling, loaded, error]);
   const write: LiveKey["write"] = async (base, value) => {
-    const condition = base.value === null ? { ifAbsent: true } : { ifVersion: base.version };
-    const lease = value === null ? undefined : base.lease;
+    // A dialog may stay open while the tombstone is purged, so an absent key only has to be absent still.
+    const expected = base.value === null ? { value: null, version: 0 } : base;
     try {
-      const written = await withIdempotencyKey([base.version, value], async (idempotencyKey): Promise<KeyState> => {
-        if (value === null) return { value, version: (await client.delete(key, { ...condition, idempotencyKey })).version };
-        const held =
-          base.value !== null && lease === undefined && (await writeHeld(client, { key, value, version: base.version, idempotencyKey }));
-        return held || { value, lease, version: (await client.put(key, value, { ...condition, idempotencyKey, lease })).version };
-      });
+      const written = await withIdempotencyKey([base.version, value], (idempotencyKey) =>
+        replace(client, key, expected, value, { idempotencyKey }),
+      );
       advance(written);
       render();
       return null;
@@ -87,15 +84,4 @@ export function useKey(key: WireBytes): LiveKey {
     }
   };
   return { key, state, error, watch, write };
-}
-
-async function readLocal(client: Session["client"], key: WireBytes, signal: AbortSignal | undefined): Promise<KeyState> {
-  try {
-    return (await client.get(key, { read: "local", mustExist: true, signal })) as KeyState;
-  } catch (error) {
-    // Only the error has the version of an absent key.
-    const version = error instanceof NothingHappened && error.code === "notFound" ? error.details["version"] : undefined;
-    if (typeof version !== "number") throw error;
-    return { value: null, version };
-  }
 }

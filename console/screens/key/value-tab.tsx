@@ -1,10 +1,10 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
 import type { ListResponse } from "../../../epoxy-client/src/types.ts";
 import { isConsulRecord } from "../../../input/consul-entries.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
-import { withoutHeader } from "../../core/consul.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";

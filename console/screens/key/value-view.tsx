@@ -2,10 +2,10 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 import { copyText } from "../../core/clipboard.ts";
-import { withoutHeader } from "../../core/consul.ts";
 import { saveFile } from "../../core/download.ts";
 import { ConsulNote } from "../../ui/consul.tsx";
 import { Empty } from "../../ui/layout.tsx";

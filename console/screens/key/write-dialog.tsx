@@ -2,10 +2,10 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { flagsOf, restoredValue, withHeader, withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
 import { OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { labelOf } from "../../core/bytes.ts";
-import { flagsOf, withHeader, withoutHeader } from "../../core/consul.ts";
 import { useAction } from "../../core/use-action.ts";
 import { ConsulNote } from "../../ui/consul.tsx";
 import { Dialog } from "../../ui/dialog.tsx";
@@ -22,19 +22,22 @@ type Props = {
   readonly base: KeyState;
   /** Without the Consul gateway's header. null deletes the key. */
   readonly value: WireBytes | null;
-  /** Consul's flags. Default: those that the key has, or had when it was deleted during the edit. */
-  readonly flags?: bigint;
+  /** For a restore: the earlier value as it was stored. Otherwise the key keeps its Consul flags, even if it is deleted during the edit. */
+  readonly past?: WireBytes;
   readonly verb: "Save" | "Restore" | "Delete";
   readonly valueLabel?: string;
   onClose(): void;
   onWritten(): void;
 };
 
-export function WriteDialog({ live, value, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
+export function WriteDialog({ live, value, past, verb, valueLabel = "Your value", onClose, onWritten, ...given }: Props): JSX.Element {
   const [{ base, isConflict, hadLease }, setCondition] = useState({ base: given.base, isConflict: false, hadLease: false });
   const { isBusy, error, run } = useAction();
-  const flags = given.flags ?? flagsOf(base.value ?? given.base.value);
-  const stored = useMemo(() => (value === null ? null : withHeader(value, flags, base.value)), [value, flags, base]);
+  const flags = flagsOf(base.value ?? given.base.value);
+  const stored = useMemo(() => {
+    if (past !== undefined) return restoredValue(past, base.value);
+    return value === null ? null : withHeader(value, flags, base.value);
+  }, [value, past, flags, base]);
   const baseValue = useMemo(() => withoutHeader(base.value), [base]);
   const isOpen = useRef(true);
   useLayoutEffect(() => {

@@ -185,6 +185,7 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
     assert.equal((await client.get(key)).value, long);
     await seesWholeHistory(shown);
     await shown.sees("dc-2", "main tbody");
+    await shown.sees("The change stream reaches back to");
     await shown.checkLooks("key-history");
   });
 

@@ -23,7 +23,7 @@ const JSON_TYPE = { "content-type": "application/json" };
 /** A stream that does not end is read for this long, in virtual time. */
 const STREAM_MS = 100;
 /** The routes that read the change stream. Their targets begin with large deletes as its newest changes. */
-const READS_CHANGES = /^GET \/(v1\/(deletions|watch)|console\/key(\/history|\/value)?)$/;
+const READS_CHANGES = /^GET \/(v1\/(deletions|history|watch)|console\/key(\/history|\/value)?)$/;
 
 export async function routeTargets(t: Ending): Promise<Target[]> {
   const cluster = await formed(t, { datacenters: 1 });

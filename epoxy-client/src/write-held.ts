@@ -1,21 +1,24 @@
 /** Writes a value whose header names a Consul session, so that a session that has ended cannot delete it (spec/CONSUL.md step 12a). */
-import { toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
-import type { Client } from "../../epoxy-client/src/client.ts";
-import { notApplied } from "../../epoxy-client/src/commands.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
-import type { Expect, TxnJson } from "../../epoxy-client/src/types.ts";
+
 import { consulValueOf } from "../../input/consul-entries.ts";
 import { CONSUL_PREFIX, encodeConsulValue } from "../../input/consul-value.ts";
+import { toWire, type WireBytes } from "./bytes.ts";
+import { type createCommands, notApplied, type WriteOptions } from "./commands.ts";
+import { NothingHappened } from "./errors.ts";
+import type { Expect, TxnJson } from "./types.ts";
 
 type Written = { readonly value: WireBytes; readonly version: number };
-type Edit = Written & { readonly key: WireBytes; readonly idempotencyKey: string };
+type Edit = Written & WriteOptions & { readonly key: WireBytes };
 
 /**
  * Replaces the key's `version`. The value keeps its holder only if that session exists at the commit.
  *
  * @returns null, with nothing written, if the value names no session or the token may not read sessions. @throws RequestError
  */
-export async function writeHeld(client: Pick<Client, "propose">, { key, value, version, idempotencyKey }: Edit): Promise<Written | null> {
+export async function writeHeld(
+  client: Pick<ReturnType<typeof createCommands>, "propose">,
+  { key, value, version, ...options }: Edit,
+): Promise<Written | null> {
   const header = consulValueOf(value);
   if (header?.session == null) return null;
   const released = toWire(encodeConsulValue({ ...header, session: null }));
@@ -29,7 +32,7 @@ export async function writeHeld(client: Pick<Client, "propose">, { key, value, v
   });
   try {
     const txns = [txnOf({ expectNoneOf: [null] }, value), txnOf({ expectOneOf: [null] }, released)];
-    const { results } = await client.propose(txns, { idempotencyKey });
+    const { results } = await client.propose(txns, options);
     if (!results.some(({ ok }) => ok)) throw notApplied({}, "");
     return { value: results[0]?.ok ? value : released, version: version + 1 };
   } catch (error) {
