@@ -11,15 +11,16 @@ import { io } from "./io.ts";
 import { type Place, placeOf } from "./output-file.ts";
 
 /** `read` begins at the start of the file each time. */
-export type Source = { readonly name: string; read(): Readable; close(): Promise<void> };
+export type Source = { readonly name: string; readonly isPipe: boolean; read(): Readable; close(): Promise<void> };
 
 /** @param file a path, or `-` for standard input. @throws CommandError */
 export async function openSource(file: string): Promise<Source> {
   const place = await placeOf(file, 0);
-  if (place.kind === "file") return { name: file, read: () => createReadStream(file), close: async () => undefined };
+  if (place.kind === "file") return { name: file, isPipe: false, read: () => createReadStream(file), close: async () => undefined };
   const copy = await copyOf(file, place);
   return {
     name: file === "-" ? "standard input" : file,
+    isPipe: true,
     read: () => copy.createReadStream({ start: 0, autoClose: false }),
     close: () => copy.close(),
   };

@@ -186,7 +186,7 @@ export class EntryDecoder {
     if (isLeased) return this.#checked(entry);
     if (isLock) {
       this.#counts.locks++;
-      return { ...entry, isLeased: true };
+      return { ...entry, key: withPrefix(this.#options.prefix ?? "", key), isLeased: true };
     }
     if (hasFlags) this.#counts.flags++;
     if (namespace !== null) this.#counts.namespaced++;

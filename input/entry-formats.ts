@@ -25,7 +25,10 @@ export function formatOf(fields: Fields): EntryFormat {
     throw new InputError(
       'it has "Key" but not Consul\'s "Flags". If its "Value" is base64, give --format consul; if it is text, name the fields "key" and "value"',
     );
-  if ("epoxyBackup" in fields) throw new InputError("it is a backup, not an export: use epoxy restore");
+  if ("epoxyBackup" in fields)
+    throw new InputError(
+      "it is a backup, not an export: take a prefix from it with epoxy import FILE --only PREFIX, or start a new cluster with epoxy restore",
+    );
   if ("action" in fields && "node" in fields) throw new InputError("it comes from etcd's v2 API, and only the v3 API is supported");
   return "epoxy";
 }

@@ -75,6 +75,7 @@ function registerSingleKeyCommands(program: Command): void {
   withKey(program.command("del <key>"))
     .description("delete a key, or all keys with a prefix")
     .option("--prefix", "delete every key that begins with <key>, page by page; not atomic, and takes no condition or idempotency key")
+    .option("--dry-run", "with --prefix, print the keys that would be deleted, and change nothing")
     .option("--if-exists", "exit with 3 if the key is absent")
     .option("--if-version <version>", "write only if the key has this version")
     .option("--idempotency-key <key>", "a retry with the same idempotency key returns the first result")
@@ -243,18 +244,30 @@ function registerStreamCommands(program: Command): void {
       "\nExamples:\n  epoxy export > all.jsonl\n  epoxy export config/ --snapshot > config.jsonl\n  epoxy export user/ | gzip > users.jsonl.gz",
     )
     .action(async (...all) => (await import("./export.ts")).exportKeys(...all));
-  withClientOptions(program.command("import <file>"))
-    .description("write the keys of an export of Epoxy, Consul or etcd (- for standard input); it can be run again after a failure")
-    .option("--if-absent", "skip keys that already exist; the default with --prefix")
-    .addOption(new Option("--overwrite", "replace keys that already exist; the default without --prefix").conflicts("ifAbsent"))
+  withClientOptions(program.command("import <source>"))
+    .description(
+      "write the keys of an export of Epoxy, Consul or etcd (- for standard input), of a folder of files, or of a part of a backup",
+    )
+    .option("--if-absent", "skip keys that already exist; the default with --prefix or --only")
+    .addOption(new Option("--overwrite", "replace keys that already exist; the default without --prefix and --only").conflicts("ifAbsent"))
     .option("--strict", "exit with 3 if a key that was kept has another value than in the file, or if the file has no keys")
-    .option("--prefix <prefix>", "put this text before every key of the file; for a folder, end it with /")
-    .option("--base64", "the prefix is given in base64")
+    .option("--prefix <prefix>", "put this text before every key of the source; for a folder, end it with /")
+    .option("--dry-run", "print the difference, and change nothing")
+    .addOption(
+      new Option("--prune", "delete the keys under --prefix that the source lacks; needs --overwrite").conflicts([
+        "only",
+        "allowIncomplete",
+      ]),
+    )
+    .addOption(
+      new Option("--only <prefix>", "verify a backup, and import its keys with this prefix").conflicts(["format", "allowIncomplete"]),
+    )
+    .option("--base64", "the prefixes are given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
     .option("--allow-incomplete", "accept etcd output that is truncated or has no values")
     .addHelpText(
       "after",
-      "\nExamples:\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
     )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

@@ -2,12 +2,15 @@ import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/errors.ts";
 import { keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
+import { printable } from "../import/diff.ts";
 import { io } from "../io.ts";
-import { absence, json, line, note } from "../output.ts";
+import { createJsonList } from "../json-list.ts";
+import { absence, drained, json, line, note, showKey } from "../output.ts";
 import { conditions } from "./put.ts";
 
 type Options = {
   readonly prefix?: boolean;
+  readonly dryRun?: boolean;
   readonly ifExists?: boolean;
   readonly ifVersion?: string;
   readonly idempotencyKey?: string;
@@ -17,6 +20,7 @@ type Options = {
 export const del = withClient<Options>(async ({ client, options, json: asJson }, [text = ""]) => {
   const key = keyOf(text, options);
   if (options.prefix === true) return deletePrefix(client, key, options, asJson);
+  if (options.dryRun === true) throw new UsageError("--dry-run needs --prefix. To see one key, use epoxy get");
   const given = conditions(options);
   // With an idempotency key, the response may be that of an earlier call, when the key still existed.
   const absentAt = asJson || options.idempotencyKey !== undefined ? null : await absentVersion(client, key);
@@ -32,6 +36,7 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   if (options.ifExists === true || options.ifVersion !== undefined || options.idempotencyKey !== undefined)
     throw new UsageError("--prefix takes no condition and no idempotency key");
   if (prefix.length === 0) throw new UsageError("give the first characters of the keys to delete, at least one");
+  if (options.dryRun === true) return previewPrefix(client, prefix, options, asJson);
   const progress = (deleted: number) => {
     if (io().stderr.isTTY) note(`${deleted} keys deleted`);
   };
@@ -44,6 +49,20 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   if (skipped > 0) note(`Not deleted: ${skipped} of the keys, which other clients wrote meanwhile. Run the command again to delete them.`);
   if (asJson) json(skipped > 0 ? { deleted, skipped } : { deleted });
   else line(`ok, ${deleted} keys deleted`);
+  return exit.done;
+}
+
+async function previewPrefix(client: Client, prefix: string | Uint8Array, options: Options, asJson: boolean): Promise<ExitCode> {
+  const list = createJsonList("changes");
+  let deleted = 0;
+  for await (const entry of client.listAll({ prefix, read: "linearizable", keysOnly: true })) {
+    if (asJson) await list.add([{ action: "delete", ...entry }]);
+    else line(`delete ${printable(showKey(entry.key, options))}`);
+    await drained();
+    deleted++;
+  }
+  if (asJson) list.end({ deleted, dryRun: true });
+  else line(`${deleted} keys would be deleted`);
   return exit.done;
 }
 

@@ -1,12 +1,13 @@
-/** `epoxy import FILE`: writes the keys of an export of Epoxy, Consul or etcd. Nothing is written before the whole file was checked. */
+/** `epoxy import SOURCE`: writes the keys of an export, a folder or a backup. Nothing is written before the whole source was checked. */
 
+import { stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/bytes.ts";
-import type { WireBytes } from "../../epoxy-client/src/client.ts";
+import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
 import { NothingHappened } from "../../epoxy-client/src/errors.ts";
 import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
 import { EntryDecoder } from "../../input/entries.ts";
-import type { Entry, EntryFormat } from "../../input/entry-formats.ts";
+import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
 import { InputError } from "../../input/input-error.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";
@@ -14,11 +15,17 @@ import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts"
 import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { keyOf, refuseGarbled, withClient } from "../context.ts";
-import { CommandError, exit, UsageError } from "../exit.ts";
+import { type Context, keyOf, refuseGarbled, withClient } from "../context.ts";
+import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
+import { applyPlan, type Batch, batchesOf } from "../import/apply.ts";
+import { readBackup } from "../import/backup.ts";
+import { readFolder } from "../import/folder.ts";
+import { binaryName, createKeySet, type KeySet, leaveOutLocks, type Name } from "../import/key-set.ts";
+import { type Action, planImport, type Step } from "../import/plan.ts";
+import { noteDifferent, printPlan } from "../import/report.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { io } from "../io.ts";
-import { json, line, note, showKey } from "../output.ts";
+import { json, line, note } from "../output.ts";
 import { createWaitLine } from "../wait-line.ts";
 
 type Options = {
@@ -28,6 +35,9 @@ type Options = {
   readonly format?: EntryFormat;
   readonly allowIncomplete?: boolean;
   readonly prefix?: string;
+  readonly only?: string;
+  readonly prune?: boolean;
+  readonly dryRun?: boolean;
   readonly base64?: boolean;
 };
 
@@ -41,16 +51,98 @@ const NOT_JSON_AT_ALL = /^it is not JSON: line 1, column 1:/;
 const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 const TOO_MANY_REPEATS =
   "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
+const MAY_BE_TRUNCATED =
+  "--prune cannot tell whether a pipe has delivered all entries, unless they are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
 
 const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
-export const importKeys = withClient<Options>(async ({ client, options, json: isJson }, [file = "-"]) => {
+export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
+  const { options } = context;
   // An unset shell variable must not send the keys to their names in the file, where they would overwrite others.
   if (options.prefix === "") throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
-  refuseGarbled([options.prefix ?? ""]);
+  if (options.only === "") throw new UsageError("--only is empty: give at least one character. For a whole backup, use epoxy restore");
+  refuseGarbled([options.prefix ?? "", options.only ?? ""]);
+  const [prefix, only] = [binaryName(keyOf(options.prefix ?? "", options)), binaryName(keyOf(options.only ?? "", options))];
+  if (options.prune && !(options.overwrite && prefix.endsWith("/")))
+    throw new UsageError("--prune deletes keys, so it needs --overwrite and a --prefix that ends with /");
+  if (file !== "-" && (await stat(file).catch(() => null))?.isDirectory()) {
+    if (only !== "" || options.format !== undefined || options.allowIncomplete)
+      throw new UsageError(`${file} is a folder, but --only, --format and --allow-incomplete are for a file`);
+    return importDifference(context, readFolder(file, prefix), prefix);
+  }
+  if (file.endsWith("/")) throw new CommandError(`${file} cannot be read: no such folder`);
   const source = await openSource(file);
+  try {
+    if (only !== "") return await importDifference(context, await readBackup(source, only, prefix), prefix + only);
+    if (options.prune || options.dryRun) return await importDifference(context, await readExport(source, options), prefix, !options.prune);
+    return await importStream(context, source);
+  } finally {
+    await source.close();
+  }
+});
+
+function keepsExisting({ ifAbsent, overwrite, prefix, only }: Options): boolean {
+  return ifAbsent ?? ((prefix !== undefined || only !== undefined) && overwrite !== true);
+}
+
+/** Writes only what differs. @param isStreamed this is the dry run of `importStream`, and follows its rules */
+async function importDifference(
+  { client, options }: Context<Options>,
+  source: KeySet,
+  prefix: Name,
+  isStreamed = false,
+): Promise<ExitCode> {
+  const { prune = false, dryRun = false, strict = false } = options;
+  const overwrite = !keepsExisting(options);
+  if (!isStreamed) leaveOutLocks(source);
+  for (const warning of source.warnings) note(warning);
+  const plan = await planImport(client, source, { prefix, overwrite, prune, dryRun, ignoresLocks: isStreamed });
+  const has = (action: Action): boolean => plan.some((step) => step.action === action);
+  const batches = batchesOf(plan);
+  if (batches.length > 1 && !isStreamed) note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
+  if (isStreamed && overwrite && has("same")) note("An import of a file without --prune also rewrites the keys that do not differ.");
+  if (!dryRun) await writePlan(client, plan, batches, options.json === true);
+  await printPlan(plan, source, batches.length <= 1 && !isStreamed, options);
+  const isEmpty = source.values.size + source.leased.size === 0;
+  if (isEmpty) note(`The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`);
+  return has("skip") || (strict && (has("keep") || isEmpty)) ? exit.conditionNotMet : exit.done;
+}
+
+async function writePlan(client: Client, plan: readonly Step[], batches: readonly Batch[], isJson: boolean): Promise<void> {
   const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
-  const ifAbsent = options.ifAbsent ?? (options.prefix !== undefined && options.overwrite !== true);
+  const total = batches.reduce((sum, { steps }) => sum + steps.length, 0);
+  let applied = 0;
+  try {
+    await applyPlan({ txn: (txn) => retrying(() => client.txn(txn), applied > 0) }, plan, batches, (count) => {
+      applied = count;
+      progress?.say(`${applied} of ${total} changes`);
+    }).finally(() => progress?.done());
+  } catch (error) {
+    if (applied > 0) note(`${applied} of ${total} changes are confirmed. ${adviceAfter(error)}`);
+    throw error;
+  }
+}
+
+async function readExport(source: Source, options: Options): Promise<KeySet> {
+  const keys = createKeySet();
+  let repeated = 0;
+  for await (const entries of entriesOf(source, options, keys.warnings))
+    for (const { key, value, isLeased } of entries) {
+      const name = binaryName(key);
+      const isRepeated = keys.values.has(name);
+      // As in a streamed import, an entry that is left out supersedes no other.
+      if (isLeased && isRepeated) continue;
+      repeated += Number(isRepeated);
+      keys.set(name, toWire(value), isLeased);
+    }
+  if (repeated > 0) keys.warnings.push(repeatedKeysWarning(repeated));
+  return keys;
+}
+
+/** Reads an export twice, to check it and to write it, so that its size is unlimited. */
+async function importStream({ client, options, json: isJson }: Context<Options>, source: Source): Promise<ExitCode> {
+  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
   const repeats = new RepeatedKeys();
   let counts: ImportCounts = { written: 0, kept: 0, different: { count: 0, keys: [] } };
@@ -91,7 +183,6 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
     throw error;
   } finally {
     progress?.done();
-    await source.close();
   }
   if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
   if (ifAbsent && !repeats.isComplete) warnings.push(TOO_MANY_REPEATS);
@@ -100,24 +191,24 @@ export const importKeys = withClient<Options>(async ({ client, options, json: is
   // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
   if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
   for (const warning of warnings) note(warning);
-  noteDifferent(counts, options);
+  noteDifferent(counts.different, options);
   return options.strict === true && (counts.different.count > 0 || total === 0) ? exit.conditionNotMet : exit.done;
-});
-
-function noteDifferent({ different: { count, keys } }: ImportCounts, options: Options): void {
-  if (count === 0) return;
-  note(`${count} keys exist with another value than in the file, and were not changed. To replace them, use --overwrite:`);
-  for (const key of keys) note(`  ${showKey(toWire(fromWire(key)), options)}`);
-  if (count > keys.length) note(`  and ${count - keys.length} more`);
 }
 
 /** @param warnings receives what cannot be imported, at the end of the file. @throws UsageError, CommandError */
-async function* entriesOf({ name, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
+async function* entriesOf({ name, isPipe, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
   const prefix = toWire(keyOf(options.prefix ?? "", options));
   const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
+  let [count, isDelimited] = [0, true];
   try {
-    for await (const values of jsonValuesOf(uncompressed(read()))) yield values.flatMap((value) => decoder.decode(value));
+    for await (const values of jsonValuesOf(uncompressed(read()))) {
+      yield values.flatMap((value) => decoder.decode(value));
+      count += values.length;
+      isDelimited &&= count <= 1 && values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
+    }
     warnings.push(...decoder.finish());
+    // JSON lines have no trailer, so a writer that fails between two lines leaves a valid input.
+    if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
   } catch (error) {
     if (error instanceof InputError)
       throw new UsageError(`${name}: ${error.message}${NOT_JSON_AT_ALL.test(error.message) ? HOW_TO_EXPORT : ""}`);

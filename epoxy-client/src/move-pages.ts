@@ -15,6 +15,7 @@ export type Mover = {
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
 };
+type Reader = Pick<Mover, "signal"> & { readonly client: Pick<Client, "get" | "listAll">; readonly move: Pick<Move, "isPrefix"> };
 /** `isWhole`: the source has no other page. */
 export type Page = { readonly pairs: readonly Pair[]; readonly isWhole: boolean };
 
@@ -55,8 +56,7 @@ export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
  */
 export async function createPlanner(mover: Mover): Promise<(pairs: readonly Pair[], rereads: boolean) => Promise<Step[]>> {
   const { client, move, signal } = mover;
-  const locked = await consulLocksOf(mover);
-  const isLocked = (key: WireBytes) => locked.size > 0 && locked.has(hexOf(fromWire(key)));
+  const isLocked = await consulLocksOf(mover, [move.from, move.to]);
   const needsRestoredLease = createLeaseCheck(mover);
   const plan = async ({ source: listed, to }: Pair, rereads: boolean): Promise<Step[]> => {
     const [source, destination] = await Promise.all([rereads ? client.get(listed.key, { signal }) : listed, client.get(to, { signal })]);
@@ -87,25 +87,25 @@ function createLeaseCheck({ client, signal }: Mover): (step: Step) => Promise<bo
 }
 
 /**
- * The keys, in hex, for which the Consul gateway has a lock record. Their headers do not show a lock-delay, or a lock whose value a native
+ * Tells for which keys the Consul gateway has a lock record. Their headers do not show a lock-delay, or a lock whose value a native
  * client has replaced (spec/CONSUL.md steps 4 and 13). A token that may not read the records has only the headers to go by.
  */
-async function consulLocksOf(mover: Mover): Promise<ReadonlySet<string>> {
+export async function consulLocksOf(reader: Reader, names: readonly WireBytes[]): Promise<(key: WireBytes) => boolean> {
   const records = fromWire(`${CONSUL_PREFIX}locks/`);
   const locked = new Set<string>();
-  for (const name of [mover.move.from, mover.move.to]) {
+  for (const name of names) {
     const record = concat([records, fromWire(name)]);
     if (record.length > keyBytesMax) continue;
     try {
-      for await (const { key } of entriesAt(mover, toWire(record))) locked.add(hexOf(fromWire(key).subarray(records.length)));
+      for await (const { key } of entriesAt(reader, toWire(record))) locked.add(hexOf(fromWire(key).subarray(records.length)));
     } catch (error) {
       if (!(error instanceof NothingHappened && error.status === 403)) throw error;
     }
   }
-  return locked;
+  return (key) => locked.size > 0 && locked.has(hexOf(fromWire(key)));
 }
 
-async function* entriesAt({ client, move, signal }: Mover, name: WireBytes): AsyncGenerator<KeyResponse> {
+async function* entriesAt({ client, move, signal }: Reader, name: WireBytes): AsyncGenerator<KeyResponse> {
   if (move.isPrefix) return yield* client.listAll({ prefix: name, read: "linearizable", signal });
   const found = await client.get(name, { signal });
   if (found !== null) yield found;

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { Readable, Writable } from "node:stream";
 import { exit } from "../../cli/exit.ts";
+import { applyPlan, batchesOf } from "../../cli/import/apply.ts";
+import { createKeySet } from "../../cli/import/key-set.ts";
+import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
 import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
@@ -53,5 +56,19 @@ for (const ifAbsent of [true, false])
         read: createImportReader(client, { prefix, keyCount: 2 }),
         propose: async (commands) => (await client.propose(commands)).results,
       });
+    },
+  });
+
+// It overwrites `a`, which has a TTL, creates `b`, and prunes `c`.
+for (const isAtomic of [true, false])
+  testWindows(`an import with --prune, in ${isAtomic ? "one transaction" : "several transactions"}`, {
+    targets: isAtomic ? ["from/a", "from/b", "from/c"] : ["from/c"],
+    prepare: ({ client, prefix }) => client.put(`${prefix}from/c`, "1"),
+    async operate({ client, prefix }) {
+      const source = createKeySet();
+      for (const name of ["a", "b"]) source.set(`${prefix}from/${name}`, "2");
+      const plan = await planImport(client, source, { prefix: `${prefix}from/`, overwrite: true, prune: true });
+      const batches = isAtomic ? batchesOf(plan) : plan.flatMap((step) => batchesOf([step]));
+      return applyPlan(client, plan, batches).catch((error) => (error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error)));
     },
   });

@@ -1,0 +1,69 @@
+/** The keys of an import's source, held in memory to be compared with the cluster. */
+import { type Bytes, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { isLock } from "../../epoxy-client/src/is-lock.ts";
+import { joinsName } from "../../input/entry-formats.ts";
+import { UsageError } from "../exit.ts";
+
+/** A key with one character for each byte, so that equal keys are equal strings, and sort as in a list. */
+export type Name = string;
+export type KeySet = {
+  readonly values: ReadonlyMap<Name, WireBytes>;
+  /** The leased keys, locks and gateway records of the source. They are neither written nor pruned. */
+  readonly leased: ReadonlySet<Name>;
+  /** The keys of skipped files. A file may stand for a folder, so the keys below it are not pruned either. */
+  readonly skipped: Set<Name>;
+  readonly warnings: string[];
+  /** Replaces an earlier entry of the key. A null value is a tombstone. @throws UsageError beyond the limits */
+  set(name: Name, value: WireBytes | null, isLeased?: boolean): void;
+};
+
+const KEYS_MAX = 1_000_000;
+const CHARS_MAX = 512 * 2 ** 20;
+
+export function createKeySet(): KeySet {
+  const values = new Map<Name, WireBytes>();
+  const leased = new Set<Name>();
+  let chars = 0;
+  const set: KeySet["set"] = (name, value, isLeased = false) => {
+    chars -= lengthOf(values.get(name));
+    if (values.delete(name) || leased.delete(name)) chars -= name.length;
+    if (value === null) return;
+    if (isLeased) leased.add(name);
+    else values.set(name, value);
+    chars += name.length + lengthOf(values.get(name));
+    checkLimits("source", values.size + leased.size, chars);
+  };
+  return { values, leased, skipped: new Set(), warnings: [], set };
+}
+
+export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
+  const [first] = keys.values.keys();
+  if (first !== undefined && joinsName(keyNamed(prefix), first.slice(prefix.length)))
+    keys.warnings.push("The prefix does not end with a slash, so it runs into the first name of each key. For a folder, end it with /.");
+}
+
+/** A copy of a lock would have no holder to release it. */
+export function leaveOutLocks(keys: KeySet): void {
+  const locks = [...keys.values].filter(([name, value]) => isLock({ key: keyNamed(name), value }));
+  for (const [name, value] of locks) keys.set(name, value, true);
+  if (locks.length > 0) keys.warnings.push(`${locks.length} keys of locks or of the Consul gateway left out: their holders write them.`);
+}
+
+/** @throws UsageError */
+export function checkLimits(what: "source" | "difference", keys: number, chars: number): void {
+  if (keys <= KEYS_MAX && chars <= CHARS_MAX) return;
+  const limit = keys > KEYS_MAX ? `${KEYS_MAX} keys` : `${CHARS_MAX / 2 ** 20} MiB`;
+  throw new UsageError(`the ${what} has more than ${limit}, the most that an import compares: import one subfolder at a time`);
+}
+
+export function lengthOf(bytes: WireBytes = ""): number {
+  return (typeof bytes === "string" ? bytes : bytes.base64).length;
+}
+
+export function binaryName(key: Bytes | WireBytes): Name {
+  return Buffer.from(toPooledBytes(key, "a key")).toString("latin1");
+}
+
+export function keyNamed(name: Name): WireBytes {
+  return toWire(Buffer.from(name, "latin1"));
+}

@@ -1,0 +1,115 @@
+/** Compares the source of an import with the cluster, by linearizable reads. It writes nothing. */
+import { areSame, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import type { Client } from "../../epoxy-client/src/client.ts";
+import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
+import { isLock } from "../../epoxy-client/src/is-lock.ts";
+import { consulLocksOf } from "../../epoxy-client/src/move-pages.ts";
+import { mayBeHeld } from "../../epoxy-client/src/ttl.ts";
+import type { KeyResponse } from "../../epoxy-client/src/types.ts";
+import { createCopyFilter } from "../../input/consul-entries.ts";
+import { CommandError, exit, UsageError } from "../exit.ts";
+import { quote } from "../output.ts";
+import { printable } from "./diff.ts";
+import { binaryName, checkLimits, type KeySet, keyNamed, lengthOf, type Name } from "./key-set.ts";
+
+/** `keep`: it differs, but is not to be overwritten. `skip`: it differs, but may be a lock. `spare`: the source lacks it, but it stays. */
+export type Action = "create" | "update" | "delete" | "same" | "keep" | "skip" | "spare";
+export type Step = {
+  readonly action: Action;
+  readonly name: Name;
+  /** The source's value, if it has the key. */
+  readonly value: WireBytes | undefined;
+  /** The version that was read, or null if the key is absent. */
+  readonly version: number | null;
+  readonly lease: string | undefined;
+  /** The stored value that differs from `value`. Only a dry run keeps it. */
+  readonly previous: WireBytes | undefined;
+};
+export type PlanOptions = {
+  /** Every key of the source begins with it. */
+  readonly prefix: Name;
+  readonly overwrite: boolean;
+  readonly prune: boolean;
+  readonly dryRun?: boolean;
+  /** For the dry run of a streamed import, which treats locks as any other key. */
+  readonly ignoresLocks?: boolean;
+};
+type Reader = Pick<Client, "get" | "list" | "listAll">;
+
+/** The reads in flight. Each may return 1 MiB. */
+const READS_MAX = 128;
+const IF_LOCKED: Partial<Record<Action, Action>> = { create: "skip", update: "skip", delete: "spare" };
+
+/** @returns a step for each key, in key order. @throws UsageError, CommandError, RequestError */
+export async function planImport(client: Reader, source: KeySet, options: PlanOptions): Promise<readonly Step[]> {
+  if (options.prune && source.values.size === 0)
+    throw new UsageError("the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix");
+  const steps: Step[] = [];
+  let [extra, chars] = [0, 0];
+  for await (const [name, stored] of options.prune ? listed(client, source, options) : readByName(client, source, options)) {
+    const value = source.values.get(name);
+    const action = stored === null ? "create" : actionOf(name, stored, source, options);
+    const previous = options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
+    steps.push({ action, name, value, version: stored?.version ?? null, lease: stored?.lease, previous });
+    extra += Number(value === undefined);
+    chars += name.length + lengthOf(previous);
+    checkLimits("difference", extra, chars);
+  }
+  refuseDoubledPrefix(steps, source, options.prefix);
+  steps.sort((a, b) => (a.name < b.name ? -1 : 1));
+  if (options.ignoresLocks) return steps;
+  // Read after the keys: a lock that is acquired later changes its key's version, and so fails the transaction.
+  const isLocked = await consulLocksOf({ client, move: { isPrefix: true } }, [keyNamed(options.prefix)]);
+  const plan = steps.map((step) => (isLocked(keyNamed(step.name)) ? { ...step, action: IF_LOCKED[step.action] ?? step.action } : step));
+  // The delete of a renamed key must not be applied without its write.
+  const blocked = options.prune ? plan.find(({ action }) => action === "skip") : undefined;
+  if (blocked === undefined) return plan;
+  throw new CommandError(
+    `${printable(quote(keyNamed(blocked.name)))} is a lock or has a lease with a holder, so nothing was written or pruned. Release or delete it, or remove it from the source`,
+    exit.conditionNotMet,
+  );
+}
+
+function actionOf(name: Name, stored: KeyResponse, source: KeySet, { overwrite, ignoresLocks }: PlanOptions): Action {
+  const value = source.values.get(name);
+  if (value === undefined) return stored.lease !== undefined || isLock(stored) || isLeftOut(name, source) ? "spare" : "delete";
+  if (ignoresLocks && !overwrite) return areSame(value, createCopyFilter().copyOf(stored)?.value ?? null) ? "same" : "keep";
+  if (stored.lease === undefined && areSame(value, stored.value)) return "same";
+  if (!overwrite) return "keep";
+  return !ignoresLocks && (isLock(stored) || mayBeHeld(stored.lease)) ? "skip" : "update";
+}
+
+function isLeftOut(name: Name, { leased, skipped }: KeySet): boolean {
+  for (let end = name.length; end > 0; end = name.lastIndexOf("/", end - 1)) if (skipped.has(name.slice(0, end))) return true;
+  return leased.has(name);
+}
+
+async function* listed(client: Reader, source: KeySet, { prefix }: PlanOptions): AsyncGenerator<[Name, KeyResponse | null]> {
+  const absent = new Set(source.values.keys());
+  for await (const stored of client.listAll({ prefix: keyNamed(prefix), read: "linearizable" })) {
+    const name = binaryName(stored.key);
+    absent.delete(name);
+    yield [name, stored];
+  }
+  for (const name of absent) yield [name, null];
+}
+
+/** Its cost does not depend on what else the prefix has, and the token need not cover all of it. */
+async function* readByName(client: Reader, source: KeySet, { prefix }: PlanOptions): AsyncGenerator<[Name, KeyResponse | null]> {
+  const names = [...source.values.keys()];
+  const read = createImportReader(client, { prefix: Buffer.from(prefix, "latin1"), keyCount: names.length });
+  for (let at = 0; at < names.length; at += READS_MAX) {
+    const part = names.slice(at, at + READS_MAX);
+    const found = await read(part.map(keyNamed));
+    for (const [index, name] of part.entries()) yield [name, found[index] ?? null];
+  }
+}
+
+/** An export of `shop/`, imported with `--prefix shop/ --prune`, would replace every key by one in `shop/shop/`. */
+function refuseDoubledPrefix(steps: readonly Step[], { values }: KeySet, prefix: Name): void {
+  const movesKey = steps.some(({ action, name }) => action === "delete" && values.has(prefix + name));
+  if (movesKey && [...values.keys()].every((name) => name.startsWith(prefix + prefix)))
+    throw new UsageError(
+      "every key of the source begins with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys",
+    );
+}

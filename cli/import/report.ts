@@ -1,0 +1,58 @@
+/** Prints what an import has done, or in a dry run would do. */
+import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { createJsonList } from "../json-list.ts";
+import { drained, json, line, note, showKey } from "../output.ts";
+import { diffOf, printable } from "./diff.ts";
+import { type KeySet, keyNamed } from "./key-set.ts";
+import type { Action, Step } from "./plan.ts";
+
+type Format = { readonly json?: boolean; readonly base64?: boolean; readonly dryRun?: boolean; readonly prune?: boolean };
+/** A number of keys, and the first of them. */
+type Named = { readonly count: number; readonly keys: readonly WireBytes[] };
+
+const NAMED_KEYS_MAX = 10;
+
+export function noteDifferent(different: Named, format: Format): void {
+  noteKeys(different, "exist with another value than in the file, and were not changed. To replace them, use --overwrite", format);
+}
+
+function noteKeys({ count, keys }: Named, text: string, format: Format): void {
+  if (count === 0) return;
+  note(`${count} keys ${text}:`);
+  for (const key of keys) note(`  ${printable(showKey(toWire(fromWire(key)), format))}`);
+  if (count > keys.length) note(`  and ${count - keys.length} more`);
+}
+
+export async function printPlan(plan: readonly Step[], source: KeySet, atomic: boolean, format: Format): Promise<void> {
+  const named = (action: Action, among = plan): Named => {
+    const steps = among.filter((step) => step.action === action);
+    return { count: steps.length, keys: steps.slice(0, NAMED_KEYS_MAX).map(({ name }) => keyNamed(name)) };
+  };
+  const [different, skipped, spared] = [named("keep"), named("skip"), named("spare")];
+  const withLease = plan.filter(({ lease }) => lease !== undefined);
+  const madePermanent = named("update", withLease);
+  const written = named("create").count + named("update").count;
+  const [deleted, kept] = [named("delete").count, named("same").count + different.count];
+  const summary = { written, deleted, kept, leased: source.leased.size, different, skipped, spared, madePermanent, atomic };
+  const changes = format.dryRun ? plan.filter(({ action }) => action !== "same") : [];
+  if (format.json && format.dryRun) {
+    const list = createJsonList("changes");
+    for (const { name, ...step } of changes) await list.add([{ key: keyNamed(name), ...step }]);
+    list.end({ ...summary, dryRun: true });
+  } else if (format.json) json(summary);
+  else {
+    for (const step of changes) await printStep(step, format);
+    const rest = `${format.prune ? `, ${deleted} deleted` : ""}${kept > 0 ? `, ${kept} were there already` : ""}`;
+    line(`${written} keys ${format.dryRun ? "would be " : ""}written${rest}`);
+  }
+  noteKeys(different, "exist with another value or with a TTL, and are kept. To replace them, use --overwrite", format);
+  noteKeys(madePermanent, "lose their TTL, and become permanent", format);
+  noteKeys(skipped, "are not written, because they are locks or have a lease with a holder. Release or delete them first", format);
+  noteKeys(spared, "are not pruned, because they are locks, have a lease, or were skipped in the source", format);
+}
+
+async function printStep({ action, name, value, previous }: Step, format: Format): Promise<void> {
+  const hunks = value === undefined || action === "skip" ? [] : diffOf(previous ?? "", value);
+  line([`${action} ${printable(showKey(keyNamed(name), format))}`, ...hunks].join("\n"));
+  await drained();
+}

@@ -1,0 +1,43 @@
+/** Three datacenters in virtual time, a temporary folder, and a command line whose transactions a test can intercept. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { TestContext } from "node:test";
+import { virtualClient } from "../support/clients.ts";
+import { virtualDatacenters } from "../support/virtual-servers.ts";
+import { runCli } from "./api-stub.ts";
+
+export const DAY_MS = 86_400_000;
+
+export async function importStage(t: TestContext, deps = {}, token?: string) {
+  // The virtual clock would run on while the commands are loaded.
+  await Promise.all(["run", "commands/import", "commands/del"].map((name) => import(`../../cli/${name}.ts`)));
+  const { cluster, urlOf } = await virtualDatacenters(t, deps);
+  const root = mkdtempSync(join(tmpdir(), "epoxy-import-"));
+  t.after(() => rmSync(root, { recursive: true }));
+  const client = virtualClient(t, { endpoints: [urlOf(2)], token });
+  const txns = [];
+  return {
+    ...{ cluster, client, root, txns },
+    /** In `words`, `./` stands for the temporary folder. */
+    run(words: string, { input = "", env = {}, aroundTxn = (send) => send() } = {}) {
+      const createClient = (options) => {
+        const real = virtualClient(t, options);
+        return { ...real, txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)) };
+      };
+      const args = words.split(/ +/).map((word) => word.replace(/^\.\//, `${root}/`));
+      return runCli(args, { env: { EPOXY_API: urlOf(1), ...env }, input, createClient });
+    },
+    save(files: Record<string, string | Uint8Array>) {
+      for (const [name, content] of Object.entries(files)) {
+        mkdirSync(dirname(join(root, name)), { recursive: true });
+        writeFileSync(join(root, name), content);
+      }
+    },
+    fill: (keys: object) => client.propose(Object.entries(keys).map(([key, value]) => ({ kind: "set", key, value }))),
+    async stored(prefix = "") {
+      const { entries } = await client.list({ prefix, read: "linearizable", limit: 1_000 });
+      return Object.fromEntries(entries.map(({ key, value }) => [key.base64 ?? key, value]));
+    },
+  };
+}
