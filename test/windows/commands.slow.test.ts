@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Readable, Writable } from "node:stream";
 import { exit } from "../../cli/exit.ts";
-import { applyPlan, batchesOf } from "../../cli/import/apply.ts";
+import { applyPlan } from "../../cli/import/apply.ts";
 import { createKeySet } from "../../cli/import/key-set.ts";
 import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
@@ -60,15 +60,13 @@ for (const ifAbsent of [true, false])
   });
 
 // It overwrites `a`, which has a TTL, creates `b`, and prunes `c`.
-for (const isAtomic of [true, false])
-  testWindows(`an import with --prune, in ${isAtomic ? "one transaction" : "several transactions"}`, {
-    targets: isAtomic ? ["from/a", "from/b", "from/c"] : ["from/c"],
-    prepare: ({ client, prefix }) => client.put(`${prefix}from/c`, "1"),
-    async operate({ client, prefix }) {
-      const source = createKeySet();
-      for (const name of ["a", "b"]) source.set(`${prefix}from/${name}`, "2");
-      const plan = await planImport(client, source, { prefix: `${prefix}from/`, overwrite: true, prune: true });
-      const batches = isAtomic ? batchesOf(plan) : plan.flatMap((step) => batchesOf([step]));
-      return applyPlan(client, plan, batches).catch((error) => (error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error)));
-    },
-  });
+testWindows("an import with --prune", {
+  targets: ["from/a", "from/b", "from/c"],
+  prepare: ({ client, prefix }) => client.put(`${prefix}from/c`, "1"),
+  async operate({ client, prefix }) {
+    const source = createKeySet();
+    for (const name of ["a", "b"]) source.set(`${prefix}from/${name}`, "2");
+    const plan = await planImport(client, source, { prefix: `${prefix}from/`, overwrite: true, prune: true });
+    return applyPlan(client, plan).catch((error) => (error.exitCode === exit.conditionNotMet ? TOLD : Promise.reject(error)));
+  },
+});
