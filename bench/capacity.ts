@@ -67,7 +67,7 @@ await runBenchmark(async (signal) => {
       console.log(`\n${formatNumber(count)} keys`);
       const root = options.data === undefined ? mkdtempSync(join(tmpdir(), "epoxy-bench-")) : resolve(options.data);
       if (options.data === undefined) scope.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 10 }));
-      const loaded = await startLoadedCluster(scope, { keys: count, folder: join(root, `keys-${count}`), port });
+      const loaded = await startLoadedCluster(scope, { keys: count, folder: join(root, `keys-${count}`), port, store: "postgres" });
       const all: Peaks[] = [];
       for (const phase of phases) {
         const peaks = await phase(loaded, rateOptions);

@@ -1,9 +1,9 @@
-/** The keys and values of the capacity benchmark, and their restore into an empty PostgreSQL. */
+/** The keys and values of the capacity and snapshot benchmarks, and their restore into an empty store. */
 import { randomBytes } from "node:crypto";
 import { type Origin, restoreKeys } from "../../proposals/backup/restore.ts";
 import type { BackupEntry } from "../../proposals/backup/take.ts";
-import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import type { Key } from "../../protocol/types.ts";
+import { openStore } from "../../server/store/open.ts";
 
 const noLog = { debug() {}, info() {}, warn() {}, error() {} };
 /** Small, as in `epoxy restore`, since no key is read again. */
@@ -27,9 +27,9 @@ export async function restoreDataSet(url: string, keys: number, signal: AbortSig
     }
     return { restores: 0, floor: null };
   }
-  const store = await openPostgresStore({ url, processId: "bench", log: noLog, cacheEntriesMax });
+  const store = await openStore({ url, processId: "bench", log: noLog, cacheEntriesMax });
   try {
-    await restoreKeys(entries(), { store, place: "the benchmark's PostgreSQL", incarnation: randomBytes(16).toString("hex"), onProgress });
+    await restoreKeys(entries(), { store, place: "the benchmark's store", incarnation: randomBytes(16).toString("hex"), onProgress });
   } finally {
     await store.close();
   }

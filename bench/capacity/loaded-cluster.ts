@@ -1,14 +1,16 @@
-/** Starts a local cluster on PostgreSQL that has the data set, with shared_buffers a tenth of its size. */
+/** Starts a local cluster that has the data set. On PostgreSQL, shared_buffers is a tenth of its size. */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type LocalCluster, startCluster } from "../../cli/dev/cluster.ts";
 import { until } from "../../cli/dev/join.ts";
 import { type DatacenterPlace, layoutOf, storeFolder, storeUrl } from "../../cli/dev/layout.ts";
 import { portIsTaken, storeSpec } from "../../cli/dev/processes.ts";
+import type { StoreKind } from "../../cli/dev/stores.ts";
 import { type Died, supervise } from "../../cli/dev/supervised.ts";
 import { createWatchdog } from "../../cli/dev/watchdog.ts";
 import { CommandError } from "../../cli/exit.ts";
 import { inspectPostgres } from "../../proposals/store/postgres/inspect.ts";
+import { inspectStore } from "../../server/store/open.ts";
 import { formatNumber } from "../paired/report.ts";
 import type { Scope } from "../paired/run.ts";
 import { restoreDataSet } from "./data-set.ts";
@@ -22,7 +24,7 @@ export type LoadedCluster = {
   /** Aborted by Ctrl-C, and when a process of the cluster dies. */
   readonly signal: AbortSignal;
 };
-type Wanted = { readonly keys: number; readonly folder: string; readonly port: number };
+type Wanted = { readonly keys: number; readonly folder: string; readonly port: number; readonly store: StoreKind };
 
 /** As in deploy/postgres. A local cluster has less. */
 const walSettings = { max_wal_size: "4GB" };
@@ -32,7 +34,7 @@ const timeoutMs = 3_600_000;
 const buffersKiBMin = 1_024;
 
 export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<LoadedCluster> {
-  const { keys, folder, port } = wanted;
+  const { keys, folder, port, store } = wanted;
   const dying = new AbortController();
   const signal = AbortSignal.any([scope.signal, dying.signal]);
   const onDied = ({ name, how, tail }: Died) => dying.abort(new CommandError(`${name} ended unexpectedly (${how}):\n${tail}`));
@@ -43,10 +45,11 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
 
   const postgresSettings = { ...walSettings, shared_buffers: `${Math.max(buffersKiBMin, Math.round(bytes / 10 / 1_024))}kB` };
   const cluster = await scope.acquire(
-    startCluster({ datacenters: 1, stores: ["postgres"], port, data: folder, postgresSettings, restart: false, signal }, { onDied }),
+    startCluster({ datacenters: 1, stores: [store], port, data: folder, postgresSettings, restart: false, signal }, { onDied }),
     (started) => started.stop(),
   );
   const first = cluster.layout.datacenters[0] as DatacenterPlace;
+  if (store === "redis") return { cluster, first, keys, signal };
   const settings = "SELECT current_setting('server_version'), pg_size_bytes(current_setting('shared_buffers'))";
   const [[version, buffers] = []] = await inspectPostgres(storeUrl(first)).query(settings);
   console.log(`disk: ${formatMegabytes(bytes)} after the restore, ${formatNumber(bytes / keys)} bytes a key, without WAL`);
@@ -54,19 +57,19 @@ export async function startLoadedCluster(scope: Scope, wanted: Wanted): Promise<
   return { cluster, first, keys, signal };
 }
 
-/** Runs only the first datacenter's PostgreSQL, because a restore needs a store that no server has opened. @returns the size of the tables */
-async function restore(scope: Scope, { keys, folder, port }: Wanted, onDied: (died: Died) => void): Promise<number> {
-  const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port, stores: ["postgres"] }, folder);
+/** Runs only the first datacenter's store, because a restore needs one that no server has opened. @returns the size of the data */
+async function restore(scope: Scope, { keys, folder, port, store }: Wanted, onDied: (died: Died) => void): Promise<number> {
+  const layout = layoutOf({ datacenters: 1, learners: 0, servers: 1, port, stores: [store] }, folder);
   const place = layout.datacenters[0] as DatacenterPlace;
   if (await portIsTaken(place.storePort)) throw new CommandError(`port ${place.storePort} is in use: choose other ports with --port N`);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   rmSync(storeFolder(place), { recursive: true, force: true });
   const watchdog = createWatchdog();
   // The shutdown checkpoint may have gigabytes to sync.
-  const postgres = supervise({ ...storeSpec(layout, place, walSettings), graceMs: timeoutMs }, { watchdog, restart: false, onDied });
-  scope.defer(() => postgres.kill().then(watchdog.end));
+  const running = supervise({ ...storeSpec(layout, place, walSettings), graceMs: timeoutMs }, { watchdog, restart: false, onDied });
+  scope.defer(() => running.kill().then(watchdog.end));
 
-  const database = inspectPostgres(storeUrl(place), timeoutMs);
+  const database = await inspectStore(storeUrl(place), timeoutMs);
   await until({ deadlineMs: performance.now() + timeoutMs, signal: scope.signal }, () => database.isReady());
   let written = 0;
   const took = await timeKeys(
@@ -79,8 +82,8 @@ async function restore(scope: Scope, { keys, folder, port }: Wanted, onDied: (di
   );
   console.log(`restore: ${took}`);
   // Otherwise autovacuum would do this during the measurements.
-  await database.query("VACUUM (ANALYZE)");
+  if (store === "postgres") await inspectPostgres(storeUrl(place), timeoutMs).query("VACUUM (ANALYZE)");
   const bytes = await database.usedBytes();
-  await postgres.stop();
+  await running.stop();
   return bytes;
 }

@@ -38,7 +38,6 @@ test("with a partitioned datacenter, and a healthy one", async (t) => {
   });
 
   await t.test("--batch needs a prefix and a command", async () => {
-    for (const args of [["a/"], ["--key", "a", "--", "true"]])
-      assert.match((await watch(...args)).stderr, /--batch'? (needs|cannot)/);
+    for (const args of [["a/"], ["--key", "a", "--", "true"]]) assert.match((await watch(...args)).stderr, /--batch'? (needs|cannot)/);
   });
 });
