@@ -3,7 +3,7 @@ import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
 import { whyUnreadable } from "../input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
 import { readSettingsFile } from "../server/settings/read-file.ts";
-import { secretLinesOf } from "../server/settings/secret-lines.ts";
+import { parseTokenLine, secretLinesOf } from "../server/settings/secret-lines.ts";
 import { createSecretVariables } from "../server/settings/secret-variables.ts";
 import { variable } from "../server/settings/sources.ts";
 import { UsageError } from "./exit.ts";
@@ -51,9 +51,9 @@ function follow<T>(read: () => T): () => T {
 export function tokenOf({ tokenFile }: CredentialOptions): string | null {
   const { env } = io();
   if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null) return env["EPOXY_TOKEN"]?.trim() ?? null;
-  if (tokenFile === undefined) return secretOf("EPOXY_TOKEN", "all")?.trim() ?? null;
+  if (tokenFile === undefined) return parseTokenLine(secretOf("EPOXY_TOKEN", "all") ?? "").token.trim();
   try {
-    return secretLinesOf(readSettingsFile(tokenFile))[0]?.trim() ?? "";
+    return parseTokenLine(secretLinesOf(readSettingsFile(tokenFile))[0] ?? "").token.trim();
   } catch (error) {
     throw new UsageError(`the token file ${tokenFile} cannot be read: ${whyUnreadable(error)}`);
   }

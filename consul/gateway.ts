@@ -9,6 +9,7 @@ import { createApp } from "../server/http/base-app.ts";
 import { addBodyDrain } from "../server/http/leftover-bodies.ts";
 import { REQUEST_TIMEOUT_MS } from "../server/http/listen.ts";
 import { API_CLIENTS } from "../server/http/tls.ts";
+import type { AuditLog } from "../server/telemetry/audit-log.ts";
 import { createChanges } from "./cluster/changes.ts";
 import { connect } from "./cluster/epoxy.ts";
 import { createLockIndex } from "./cluster/lock-index.ts";
@@ -18,6 +19,7 @@ import { createReaper } from "./cluster/reaper.ts";
 import { createSessions } from "./cluster/sessions.ts";
 import { createSnapshots } from "./cluster/snapshots.ts";
 import { createTokenCache } from "./http/access.ts";
+import { describeRequest } from "./http/audit.ts";
 import { sendError } from "./http/errors.ts";
 import { type Anonymous, createAuthenticator, guardRequests } from "./http/guards.ts";
 import { addKvRoutes } from "./http/kv-routes.ts";
@@ -35,6 +37,7 @@ const IDLE_TIMEOUT_MS = 660_000;
 export type GatewayOptions = Pick<RouteDeps, "datacenter" | "node"> & {
   readonly client: ClientOptions<Credential>;
   readonly log: FastifyBaseLogger;
+  readonly auditLog?: AuditLog | undefined;
   readonly tls?: Live<Tls | null>;
   readonly anonymous?: Anonymous;
   readonly capacity?: Capacity;
@@ -50,6 +53,7 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
   const clients = { ...API_CLIENTS, caSetting: "--tls-ca" };
   const app = createApp({ log, requestTimeoutMs: REQUEST_TIMEOUT_MS }, tls, {
     clients,
+    audit: options.auditLog && { log: options.auditLog, describe: describeRequest },
     bodyLimit: BODY_BYTES_MAX,
     connectionTimeout: IDLE_TIMEOUT_MS,
     return503OnClosing: false,

@@ -9,6 +9,7 @@ const KNOWN = [
     "API",
     "API_LISTEN",
     "API_URL",
+    "AUDIT_LOG",
     "BOOTSTRAP",
     "CLUSTER",
     "CONFIG",

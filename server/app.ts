@@ -24,6 +24,7 @@ import { type RequestObserver, reportRequestEnds } from "./http/request-end.ts";
 import { slowRequestLog } from "./http/slow-requests.ts";
 import { timeHeader } from "./http/time-header.ts";
 import { requireWholeBody } from "./http/whole-bodies.ts";
+import { describeRequest } from "./routes/audit-request.ts";
 import { addBackupRoute } from "./routes/backup.ts";
 import { addBackupConfirmRoute } from "./routes/backup-confirm.ts";
 import { addClusterRoutes } from "./routes/cluster.ts";
@@ -50,6 +51,7 @@ const idleTimeoutMs = 120_000;
 
 export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): FastifyInstance {
   const app = createApp(deps, tls, {
+    audit: deps.auditLog && { log: deps.auditLog, describe: describeRequest },
     bodyLimit: deps.limits.requestBytesMax,
     connectionTimeout: idleTimeoutMs,
     http: { connectionsCheckingInterval: 1_000, headersTimeout: deps.requestTimeoutMs, requireHostHeader: false },

@@ -10,10 +10,13 @@ import { loadFault } from "../../server/access/tls-faults.ts";
 import { parseListen } from "../../server/settings/listen.ts";
 import { pollFiles } from "../../server/settings/poll-files.ts";
 import { isLoopback } from "../../server/settings/settings.ts";
+import { variable } from "../../server/settings/sources.ts";
+import { openAuditLog, parseAuditLog } from "../../server/telemetry/audit-log.ts";
 import { createLogger } from "../../server/telemetry/log.ts";
 import { followCredentials, readPem, secretOf } from "../client-credentials.ts";
 import { endpointOptions, globalOptions, integer } from "../context.ts";
 import { UsageError } from "../exit.ts";
+import { io } from "../io.ts";
 import { endOnFailure } from "./end-on-failure.ts";
 
 const POLL_MS = 1_000;
@@ -21,7 +24,10 @@ const PASSPHRASE_VARIABLE = "EPOXY_API_TLS_KEY_PASSPHRASE";
 
 type TlsFlags = { readonly tlsCert?: string; readonly tlsKey?: string; readonly tlsCa?: string };
 type Flags = TlsFlags &
-  Readonly<Record<"listen" | "datacenter" | "maxBlockedQueries" | "maxSessions", string>> & { readonly insecure?: true };
+  Readonly<Record<"listen" | "datacenter" | "maxBlockedQueries" | "maxSessions", string>> & {
+    readonly insecure?: true;
+    readonly auditLog?: string;
+  };
 
 export async function consulGateway(flags: Flags, command: Command): Promise<void> {
   const shared = globalOptions(command);
@@ -31,6 +37,8 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
   const problems: string[] = [];
   const at = parseListen("--listen", flags.listen, problems);
   if (problems.length > 0) throw new UsageError("--listen must be HOST:PORT, like 127.0.0.1:8500 or [::1]:8500");
+  const auditTo = parseAuditLog(flags.auditLog ?? variable(io().env, "EPOXY_AUDIT_LOG"), problems);
+  if (problems.length > 0) throw new UsageError(problems.join());
   const capacity = {
     blockedQueries: integer("--max-blocked-queries", flags.maxBlockedQueries, { min: 1, max: 1_000_000 }),
     sessions: integer("--max-sessions", flags.maxSessions, { min: 1, max: 100_000 }),
@@ -43,7 +51,8 @@ export async function consulGateway(flags: Flags, command: Command): Promise<voi
     );
   const log = createLogger({ level: "info", fields: { role: "consul-gateway" } });
   const tls = followTls(flags, first, log);
-  await endOnFailure(() => runGateway({ client, log, tls, anonymous, capacity, datacenter: flags.datacenter, node: hostname() }, at));
+  const options = { client, log, tls, anonymous, capacity, datacenter: flags.datacenter, node: hostname() } as const;
+  await endOnFailure(() => runGateway({ ...options, auditLog: openAuditLog(auditTo, log) }, at));
 }
 
 /** @throws UsageError */

@@ -29,6 +29,7 @@ function withSettings(command: Command): Command {
     .option("--temporal-namespace <name>", "its namespace (or TEMPORAL_NAMESPACE)")
     .option("--config <file>", "a JSON file with the same settings")
     .option("--log-level <level>", "trace, debug, info, warn, error, fatal or silent")
+    .option("--audit-log <where>", "log writes, admin requests and denials: stdout, an absolute path, or off")
     .option("--shutdown-delay-ms <ms>", "after SIGTERM, fail /readyz but keep serving for this long (default 0)")
     .option("--allowed-hosts <names>", "without tokens: more names under which browsers may reach it")
     .option("--allowed-origins <urls>", "CORS: other sites whose pages may use the API")
@@ -88,6 +89,7 @@ export function registerProcessCommands(program: Command): void {
     .option("--tls-ca <file>", "require client certificates from this CA")
     .option("--max-blocked-queries <n>", "refuse further blocking queries at this gateway", String(DEFAULT_CAPACITY.blockedQueries))
     .option("--max-sessions <n>", "refuse further sessions once the cluster has this many", String(DEFAULT_CAPACITY.sessions))
+    .option("--audit-log <where>", "log writes and denials: stdout, an absolute path, or off")
     .option("--insecure", "serve other machines without a token and TLS")
     .addHelpText(
       "after",

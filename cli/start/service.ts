@@ -3,6 +3,7 @@ import { systemClock } from "../../server/clock.ts";
 import { isKept, readSettingsFile } from "../../server/settings/read-file.ts";
 import { ConfigError, loadSettings, type Settings } from "../../server/settings/settings.ts";
 import type { Flags } from "../../server/settings/sources.ts";
+import { STDOUT } from "../../server/telemetry/audit-log.ts";
 import { createLogger, standardError } from "../../server/telemetry/log.ts";
 import { exit, UsageError } from "../exit.ts";
 import type { PassedFiles, Role } from "./messages.ts";
@@ -25,7 +26,10 @@ export function startService(flags: Flags): Service {
     if (line.startsWith('{"level":') && line.endsWith("}")) output.write(`${line}\n`);
     else if (line.trim() !== "") log.error({ child, output: line }, `output of the ${child}`);
   };
-  const spawn: Parameters<typeof supervise>[0]["spawn"] = (role, events) => spawnChild(role, flags, passed, events, relay(role));
+  // The relay drops lines when its buffer is full, so the audit log bypasses it.
+  const stdoutOf = (child: Role) => (child === "server" && settings.auditLog === STDOUT ? "inherit" : "pipe");
+  const spawn: Parameters<typeof supervise>[0]["spawn"] = (role, events) =>
+    spawnChild(role, flags, passed, events, { onLine: relay(role), stdout: stdoutOf(role) });
   const supervisor = supervise({ spawn, clock: systemClock, log, shutdownDelayMs });
   return {
     onSignal(signal) {

@@ -41,7 +41,7 @@ export type Epoxy = {
   grant(ttlMs: number): Promise<string>;
   tokenBase(timeoutMs?: number): Promise<number>;
   supportsExpectPermanent(timeoutMs: number): Promise<boolean>;
-  permissionsOf(token: string | null, timeoutMs: number): Promise<SessionView["permissions"]>;
+  permissionsOf(token: string | null, timeoutMs: number): Promise<Pick<SessionView, "permissions" | "tokenName">>;
 };
 
 export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy {
@@ -107,7 +107,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
     },
     async permissionsOf(token, timeoutMs) {
       const asCaller = { ...transports.local, token: () => token, sentTokens: new Map() };
-      return (await call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs))).permissions;
+      return call(asCaller, get<SessionView>("/console/session", "permissions", timeoutMs));
     },
   };
 }

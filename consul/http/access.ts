@@ -19,8 +19,8 @@ export function createTokenCache(epoxy: Epoxy, changes: Changes): LookUpToken {
   const cache = new Map<string | null, { readonly ageMs: () => number; readonly permissions: ReturnType<LookUpToken> }>();
   const lookUp: LookUpToken = async (token) => {
     try {
-      const found = await epoxy.permissionsOf(token, changes.readTimeoutMs());
-      return found.map(({ scope, prefix }) => ({ scope, prefix: Buffer.from(fromWire(prefix)).toString("latin1") }));
+      const { permissions, tokenName: name } = await epoxy.permissionsOf(token, changes.readTimeoutMs());
+      return permissions.map(({ scope, prefix }) => ({ name, scope, prefix: Buffer.from(fromWire(prefix)).toString("latin1") }));
     } catch (error) {
       if (error instanceof RequestError && error.status === 401) return null;
       cache.delete(token);

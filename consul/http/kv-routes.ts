@@ -19,6 +19,7 @@ import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
 import { NO_ARGUMENTS, type Operation, READ_VERBS } from "../rules/verbs.ts";
 import { checkAccess, checkSessionAccess, readableOf } from "./access.ts";
+import { describeOperations } from "./audit.ts";
 import {
   bodyOf,
   jsonOf,
@@ -48,6 +49,7 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   // The limit leaves room for base64 and for the keys.
   app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
     const [operations, parameters] = [parseTransaction(bodyOf(request)), parametersOf(request)];
+    request.audit?.note({ ...describeOperations(operations), isRead: operations.every(isRead) });
     const allowsStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
     const { errors, pairs, isStale } = await execute(deps, reply, operations, allowsStale ? transactStale : transact);
     withQueryHeaders(deps, reply, isStale);
@@ -116,6 +118,7 @@ async function put(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
     index: uint64Of(parameters.get("cas"), "cas"),
     session: sessionIdOf(parameters.get("acquire") ?? "") ?? holderIdOf(parameters.get("release") ?? ""),
   };
+  request.audit?.note(describeOperations([operation]));
   const [error] = (await execute(deps, reply, [operation])).errors;
   // Patroni creates a new session when it sees "invalid session".
   if (error !== undefined && /^(invalid|missing) session/.test(error.What)) throw new Refusal(500, error.What);
@@ -137,8 +140,11 @@ async function removePrefix(deps: RouteDeps, reply: FastifyReply, prefix: string
   checkAccess(reply.request.permissions, "write", prefix);
   for await (const { entries } of listPages(deps.epoxy, prefix, { read: "linearizable", entries: "keys", timeoutMs: TIMEOUT_MS })) {
     const deletes = entries.map(({ key }): Operation => ({ ...NO_ARGUMENTS, verb: "delete", key }));
+    // After a failure from here on, some of the keys may be deleted.
+    reply.request.audit?.note({ outcome: "unknown" });
     for (const page of pagesOf(deletes)) await execute(deps, reply, page);
   }
+  reply.request.audit?.note({ outcome: "ok" });
   return true;
 }
 
@@ -178,6 +184,7 @@ async function execute(deps: RouteDeps, reply: FastifyReply, operations: readonl
     const shown = verb.startsWith("get") ? item : { ...item, value: EMPTY.value };
     return pairOf(key, shown, index ?? keyIndex(tokenBase, versions.get(key) ?? 0));
   });
+  if (plan.errors.length > 0) reply.request.audit?.note({ outcome: "failed" });
   return { errors: plan.errors, pairs, isStale };
 }
 

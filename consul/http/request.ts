@@ -24,13 +24,13 @@ export type RouteDeps = Reads & {
   authenticate(request: FastifyRequest, reply: FastifyReply): Promise<TokenPermissions>;
 };
 
-export function parametersOf({ url }: FastifyRequest): URLSearchParams {
+export function parametersOf({ url }: Pick<FastifyRequest, "url">): URLSearchParams {
   const at = url.indexOf("?");
   return new URLSearchParams(at < 0 ? "" : url.slice(at));
 }
 
 /** The decoded part of the path that the route's `*` matches. */
-export function restOf({ params }: FastifyRequest): string {
+export function restOf({ params }: Pick<FastifyRequest, "params">): string {
   return (params as { readonly "*"?: string })["*"] ?? "";
 }
 

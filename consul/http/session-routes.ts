@@ -25,7 +25,9 @@ export function addSessionRoutes(app: FastifyInstance, deps: RouteDeps): void {
   };
   app.put("/v1/session/create", write, async (request, reply) => {
     const wanted = parseSession(bodyOf(request), { node, prefixes: prefixesOf(request.permissions, "write") });
-    return sendJson(reply, { ID: await sessions.create(wanted) });
+    const id = await sessions.create(wanted);
+    request.audit?.note({ target: id });
+    return sendJson(reply, { ID: id });
   });
   app.put("/v1/session/renew/*", write, async (request, reply) => {
     const record = await findOwn(request);

@@ -21,9 +21,11 @@ export const SCOPES = ["read", "write", "admin"] as const;
 export type Scope = (typeof SCOPES)[number];
 /** A token's permission. `prefix` has one character per byte, like a key. Without it the scope covers all keys, and keyless routes. */
 export type Permission = { readonly scope: Scope; readonly prefix?: string };
+/** They are the same in all entries of a token. The name is only for the audit log, so naming a token cannot affect a retry. */
+type TokenAttributes = { readonly name?: string | undefined; readonly idempotencyNamespace?: string | undefined };
 /** The same token may be listed several times, with different permissions. */
-export type ApiToken = Permission & { readonly token: Secret };
-export type TokenPermissions = readonly Permission[];
+export type ApiToken = Permission & TokenAttributes & { readonly token: Secret };
+export type TokenPermissions = readonly (Permission & TokenAttributes)[];
 
 const EVERYTHING: TokenPermissions = [{ scope: "admin" }];
 

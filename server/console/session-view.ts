@@ -9,6 +9,8 @@ export type SessionView = {
   readonly datacenter: string | null;
   /** The format of the cluster. Servers up to 0.3.0 leave it out. */
   readonly format?: number;
+  /** For the audit log of the Consul gateway. Absent if the token has no name. */
+  readonly tokenName?: string | undefined;
   /** An empty prefix covers all keys, and the routes without a key. */
   readonly permissions: readonly { readonly scope: Scope; readonly prefix: JsonBytes }[];
 };
@@ -18,6 +20,7 @@ export function sessionView(replica: Pick<Replica, "report">, permissions: Token
   return {
     datacenter: members?.members.find(({ id }) => id === self)?.name ?? null,
     format,
+    tokenName: permissions[0]?.name,
     permissions: permissions.map(({ scope, prefix = "" }) => ({ scope, prefix: keyToJson(prefix as Key) })),
   };
 }

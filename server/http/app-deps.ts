@@ -11,6 +11,7 @@ import type { Live } from "../access/live.ts";
 import type { Origins } from "../access/origins.ts";
 import type { Secret } from "../access/secret.ts";
 import type { ApiToken, Scope } from "../access/tokens.ts";
+import type { AuditLog } from "../telemetry/audit-log.ts";
 import type { Figures } from "../telemetry/figures.ts";
 import type { Outlook } from "../telemetry/outlook.ts";
 import type { Cost } from "./admission.ts";
@@ -52,6 +53,8 @@ export type AppDeps = {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: FastifyBaseLogger;
+  /** Absent if it is off. */
+  readonly auditLog?: AuditLog | undefined;
   readonly meter: Meter;
   /** Prometheus text. */
   readonly metrics: { readonly contentType: string; metrics(): Promise<string> };

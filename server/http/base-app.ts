@@ -7,6 +7,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { Tls } from "../access/certificates.ts";
 import type { Guard } from "../access/guards.ts";
 import type { Live } from "../access/live.ts";
+import { type Audit, addAudit } from "./audit.ts";
 import { asEpoxyError, handleClientError, sendError } from "./errors.ts";
 import { API_CLIENTS, addTls, type ClientPolicy, httpsOptions } from "./tls.ts";
 
@@ -22,14 +23,19 @@ type BaseDeps = {
   readonly requestTimeoutMs: number;
 };
 
-type OwnOptions = FastifyServerOptions<Server> & { readonly http?: ServerOptions; readonly clients?: ClientPolicy };
+type OwnOptions = FastifyServerOptions<Server> & {
+  readonly http?: ServerOptions;
+  readonly clients?: ClientPolicy;
+  readonly audit?: Audit | undefined;
+};
 
 /** @param tls null: plain HTTP. A reload can replace the certificates, but cannot turn TLS or mutual TLS on or off. */
-export function createApp(deps: BaseDeps, tls: Live<Tls | null>, { clients = API_CLIENTS, ...own }: OwnOptions): FastifyInstance {
+export function createApp(deps: BaseDeps, tls: Live<Tls | null>, { clients = API_CLIENTS, audit, ...own }: OwnOptions): FastifyInstance {
   const first = tls.now();
   // Fastify ignores `http` when it gets `https`.
   const https = first === null ? null : { ...own.http, ...httpsOptions(first) };
   const app: FastifyInstance = fastify({ ...baseOptions(deps), ...own, https });
+  if (audit !== undefined) addAudit(app, audit);
   addTls(app, tls, clients);
   return app;
 }

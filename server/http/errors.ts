@@ -10,7 +10,6 @@ import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Guard, Route } from "../access/guards.ts";
-import type { RouteRequest } from "./request.ts";
 
 export type ErrorBody = { readonly error: { readonly code: ErrorCode; readonly message: string; readonly [detail: string]: unknown } };
 
@@ -77,6 +76,7 @@ export function sendError(reply: FastifyReply, error: Refusal): FastifyReply {
   const { status } = ERRORS[error.code];
   const retryAfter = retryAfterOf(error);
   if (retryAfter !== null) reply.header("retry-after", retryAfter);
+  reply.request.audit?.note({ error: error.code });
   if (status === 401) reply.header("www-authenticate", "Bearer");
   return reply
     .code(status)
@@ -84,7 +84,7 @@ export function sendError(reply: FastifyReply, error: Refusal): FastifyReply {
     .send(JSON.stringify(errorBody(error.code, error.message, error.details)));
 }
 
-type Failed = Pick<RouteRequest, "instance"> & { readonly method: string; readonly route: string | undefined };
+type Failed = { instance: InstanceId | null; readonly method: string; readonly route: string | undefined };
 
 /** Returns a function that maps anything a handler throws to an API error. It logs unexpected errors. */
 export function createErrorMapper({ random, log }: { readonly random: Random; readonly log: FastifyBaseLogger }) {

@@ -1,7 +1,10 @@
 /** Request headers that several routes read. */
+
+import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { LeaseId } from "../../protocol/types.ts";
+import type { TokenPermissions } from "../access/tokens.ts";
 import { expected, leaseFromJson } from "./json.ts";
 
 /** @throws EpoxyError badRequest */
@@ -15,13 +18,24 @@ export function timeoutOf(headers: IncomingHttpHeaders): number {
 }
 
 /** A key may begin with the hour of its first attempt and a tab: spec/KEYS.md rule 9. @throws EpoxyError badRequest */
-export function idempotencyKeyOf(headers: IncomingHttpHeaders): string | null {
+export function idempotencyKeyOf(headers: IncomingHttpHeaders, permissions: TokenPermissions): string | null {
   const text = headers["idempotency-key"];
   if (text === undefined) return null;
   if (typeof text !== "string" || text.length > fixedLimits.idempotencyKeyBytesMax || !/^(?:[1-9]\d{0,6}\t)?[\x20-\x7e]+$/.test(text)) {
     throw expected("header Idempotency-Key", `1 to ${fixedLimits.idempotencyKeyBytesMax} printable ASCII characters`);
   }
-  return text;
+  return inNamespace(text, permissions);
+}
+
+/**
+ * The idempotency key that replicas see (spec/KEYS.md, "Namespaces"). No client can send the character DEL, so a token without a namespace
+ * cannot forge it. The hash keeps the longest key within the limit.
+ */
+export function inNamespace(key: string, permissions: TokenPermissions): string {
+  const namespace = permissions[0]?.idempotencyNamespace;
+  if (namespace === undefined) return key;
+  const hour = key.slice(0, key.indexOf("\t") + 1);
+  return `${hour}\x7f${hash("sha256", `${namespace}\n${key}`, "base64url")}`;
 }
 
 /** The lease to attach the written key to; null without one. @throws EpoxyError badRequest */

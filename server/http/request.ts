@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { TokenPermissions } from "../access/tokens.ts";
+import type { AuditEntry } from "./audit.ts";
 import type { ReadBudget } from "./read-budget.ts";
 
 export type RouteRequest = {
@@ -12,6 +13,7 @@ export type RouteRequest = {
   readonly permissions: TokenPermissions;
   /** Shared by the requests that were multiplexed together. */
   readonly budget?: ReadBudget;
+  readonly audit?: AuditEntry | undefined;
   /** Set by the handler, for the log. */
   instance: InstanceId | null;
 };

@@ -56,7 +56,7 @@ export function httpsOptions(tls: Tls): ServerOptions {
   };
 }
 
-/** Call it before any other hook is added, so that none runs for a rejected client. */
+/** Call it before any hook but the audit log's is added, so that none runs for a rejected client. */
 export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: ClientPolicy): void {
   const { server } = app;
   const isMutual = tls.now()?.ca != null;
@@ -109,8 +109,10 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
     if (refusal !== null) socket.setTimeout(HANDSHAKE_MS, () => socket.destroy());
     else register(socket, caAtAccept.get(addressesOf(socket))?.ca ?? tls.now()?.ca ?? null);
   });
-  app.addHook("onRequest", ({ raw, routeOptions }, reply, done) => {
+  app.addHook("onRequest", ({ raw, routeOptions, audit }, reply, done) => {
     if (policy.exempt.includes(routeOptions.url ?? "") || !app.rejectUntrusted(raw.socket)) return done();
+    audit?.note({ error: "untrustedCertificate" });
+    audit?.end(401);
     reply.hijack();
     // Discards the body, so that a client that is still sending it gets to read the response.
     raw.resume();

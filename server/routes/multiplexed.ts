@@ -8,6 +8,7 @@ import type { Guard } from "../access/guards.ts";
 import { checkScope, type Scope, type TokenPermissions } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
+import type { AuditEntry } from "../http/audit.ts";
 import { checkCluster } from "../http/cluster-check.ts";
 import { checkIgnoredHeaders, ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { createErrorMapper, errorBody, retryAfterOf } from "../http/errors.ts";
@@ -27,6 +28,8 @@ export const MULTIPLEXED_PATH = "/v1/joined";
 const MULTIPLEX_HEADER = "epoxy-joins";
 const MULTIPLEXED_MAX = String(fixedLimits.multiplexedMax);
 const LINE_MAX = fixedLimits.multiplexedResponseCharsMax;
+/** How the audit log names a request that cannot be parsed. */
+const MALFORMED = { method: "POST", route: MULTIPLEXED_PATH, isRead: false };
 
 type Handler = {
   readonly method: string;
@@ -38,6 +41,7 @@ type Carrier = {
   readonly headers: IncomingHttpHeaders;
   readonly permissions: TokenPermissions;
   readonly budget: ReadBudget;
+  readonly audit: AuditEntry | undefined;
   readonly output: ResponseStream;
   readonly isGone: () => boolean;
 };
@@ -58,10 +62,12 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     let request: Pick<RouteRequest, "headers" | "instance"> = { headers: carrier.headers, instance: null };
     let response: RouteResponse;
     let wait = "";
+    let audit: AuditEntry | undefined;
     try {
       const { handler, routeRequest } = parseRequest(json, `requests[${at}]`, handlers, carrier);
       ({ method, route } = handler);
-      request = Object.assign(routeRequest, { budget });
+      audit = carrier.audit?.child(routeRequest, { method, route, isRead: isReadRoute(method, route) });
+      request = Object.assign(routeRequest, { budget, audit });
       checkCluster(request.headers, deps.replica);
       checkScope(carrier.permissions, handler.scope);
       checkIgnoredHeaders(method, route, request.headers);
@@ -71,11 +77,14 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
       const refusal = mapError(error as EpoxyError, failed);
       if (refusal.code === "tooLarge" && isReadRoute(method, route)) return output.add(aloneLine(at));
       request.instance = failed.instance;
+      audit ??= carrier.audit?.child({ ...carrier, originalUrl: "" }, MALFORMED);
+      audit?.note({ error: refusal.code });
       const retryAfter = retryAfterOf(refusal);
       if (retryAfter !== null) wait = `"retryAfter":${retryAfter},`;
       const body = () => errorBody(refusal.code, refusal.message, refusal.details);
       response = { status: ERRORS[refusal.code].status, dataBytes: 0, isRead: false, body };
     }
+    audit?.end(response.status);
     // A large response would block those behind it, and a read is safe to resend on its own. A write has been executed by now, so it
     // gets its response whatever the size.
     const body = response.dataBytes > LINE_MAX ? null : JSON.stringify(response.body());
@@ -111,6 +120,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
       headers: request.headers,
       permissions: request.permissions,
       budget: createReadBudget(LINE_MAX),
+      audit: request.audit,
       output,
       isGone: () => reply.raw.destroyed,
     };

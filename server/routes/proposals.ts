@@ -6,6 +6,7 @@ import type { AppDeps } from "../http/app-deps.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
+import { describeCommands } from "./audit-commands.ts";
 import { checkCommands, mayWriteAllKeys } from "./command-permissions.ts";
 import { parseProposal, resultsOf, resultToJson } from "./commands.ts";
 import { firstInstance } from "./repeated.ts";
@@ -36,10 +37,11 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
 export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
   const commands = parseProposal(request.body);
+  request.audit?.note(describeCommands(commands));
   if (!mayWriteAllKeys(request.permissions)) await checkCommands(deps, request.permissions, commands);
   const input = {
     commands,
-    idempotencyKey: idempotencyKeyOf(request.headers),
+    idempotencyKey: idempotencyKeyOf(request.headers, request.permissions),
     timeoutMs: timeoutOf(request.headers),
     trace: traceOf(request.headers),
   };
@@ -47,6 +49,7 @@ export async function propose(deps: AppDeps, admission: Admission, request: Rout
   request.instance = instance;
   const results = resultsOf(outcome, deps.limits);
   const first = input.idempotencyKey === null ? instance : await firstInstance(deps, input.idempotencyKey, instance);
+  request.audit?.note({ ...describeCommands(commands, results), first });
   return {
     status: 200,
     dataBytes: outcomeBytes(outcome),

@@ -26,7 +26,7 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
     "/v1/reads",
     {
       // The body, which is not read yet, says whether other datacenters are needed. `admission.run` gets the exact cost.
-      config: { scope: "read", checksKeys: true, cost: () => "cheap" },
+      config: { scope: "read", isRead: true, checksKeys: true, cost: () => "cheap" },
       schema: {
         tags: ["kv"],
         operationId: "readKeys",
@@ -53,6 +53,7 @@ export async function readKeys(deps: AppDeps, admission: Admission, request: Rou
   const { originalUrl, headers, body, permissions, budget } = request;
   parseQuery(originalUrl, []);
   const { keys, mode, maxAgeMs } = parseReads(body);
+  request.audit?.note({ keys: keys.map((key) => ({ key, action: "get" })) });
   for (const key of keys) checkPermission(permissions, "read", key);
   const { replica } = deps;
   const [timeoutMs, commands] = [timeoutOf(headers), keys.length];

@@ -35,7 +35,16 @@ const ReplicaEntry = Type.Object(
   },
   closed,
 );
-const TokenEntry = Type.Object({ scope: Type.Enum([...SCOPES]), token: Text, prefix: Type.Optional(Type.String()) }, closed);
+const TokenEntry = Type.Object(
+  {
+    scope: Type.Enum([...SCOPES]),
+    token: Text,
+    prefix: Type.Optional(Type.String()),
+    name: Type.Optional(Text),
+    idempotencyNamespace: Type.Optional(Text),
+  },
+  closed,
+);
 const FileSchema = Type.Object(
   {
     name: Type.Optional(Text),
@@ -60,6 +69,7 @@ const FileSchema = Type.Object(
     temporalNamespace: Type.Optional(Text),
     temporalUi: Type.Optional(Text),
     logLevel: Type.Optional(Text),
+    auditLog: Type.Optional(Text),
     shutdownDelayMs: Type.Optional(Type.Integer()),
     allowedHosts: Type.Optional(Type.Union([Text, Type.Array(Text)])),
     allowedOrigins: Type.Optional(Type.Union([Text, Type.Array(Text)])),

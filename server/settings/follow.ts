@@ -6,6 +6,7 @@ import { pollFiles } from "./poll-files.ts";
 import { isKept } from "./read-file.ts";
 import type { Settings } from "./settings.ts";
 import { tlsFaults } from "./tls.ts";
+import { changesNamespace } from "./token-attributes.ts";
 
 const POLL_MS = 2_000;
 /** Certificates expire while they are in use, but an open console must not cost a handshake per second. */
@@ -52,6 +53,8 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
   const apply = (next: Settings, after: Reloadable, isSignal: boolean) => {
     const changed = RELOADABLE.filter((name) => !isSame(running[name], after[name]));
     if (running.tokens.length > 0 && after.tokens.length === 0) log.warn({}, "no token is left: the API is now open to every client");
+    if (changesNamespace(running.tokens, after.tokens))
+      log.warn({}, "the idempotencyNamespace of a token has changed: a retry of one of its earlier requests would execute again");
     for (const name of changed) values[name].set(after[name] as never);
     if (changed.length > 0)
       log.info({ settings: changed.map((name) => LOGGED_AS[name]) }, "these settings have changed, and count from now on");

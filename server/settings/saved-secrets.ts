@@ -5,10 +5,11 @@ import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatur
 import { Secret } from "../access/secret.ts";
 import { type ApiToken, isWellFormedToken, SCOPES, TOKEN_CHARACTERS_MAX, TOKEN_CHARACTERS_MIN } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
-import { commentsOf, withoutComments } from "./secret-lines.ts";
+import { commentsOf, parseTokenLine, withoutComments } from "./secret-lines.ts";
 import type { SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
+import { resolveAttributes } from "./token-attributes.ts";
 
 type Input = {
   readonly environment: Environment;
@@ -101,23 +102,33 @@ function isLong(text: string): boolean {
   return Buffer.byteLength(text) >= PEER_SECRET_BYTES_MIN;
 }
 
-function apiTokens({ environment, file, secrets }: Input, { problems }: Diagnostics): Found<ApiToken> {
+function apiTokens({ environment, file, secrets }: Input, { problems, warnings }: Diagnostics): Found<ApiToken> {
   const named = SCOPES.flatMap((scope) => {
     const name = `EPOXY_${scope.toUpperCase()}_TOKEN`;
     // The variable keeps its quotes, which a client may send.
     return secrets
       .all(name)
-      .map(({ value, source }) => ({ scope, token: source === name ? (environment[name] as string) : value, prefix: "", source }));
+      .map(({ value, source }) => ({
+        scope,
+        ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
+        prefix: "",
+        source,
+      }));
   });
   const all = [...named, ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE }))];
-  const values = all.map(({ scope, token, prefix = "", source }) => {
+  const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
-    if (!isWellFormedToken(text)) problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces`);
+    const hint = source.endsWith("_FILE") && /\s.*=/.test(text) ? ", and only name=… and idempotencyNamespace=… may follow it" : "";
+    if (!isWellFormedToken(text))
+      problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces${hint}`);
     if (text.length > TOKEN_CHARACTERS_MAX) problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
     if (scope === "admin" && prefix !== "")
       problems.push("a token of scope admin is for everything: leave its prefix out, or give it the scope read or write");
-    return { scope, token: new Secret(text), prefix: Buffer.from(prefix).toString("latin1") };
+    return { scope, token: new Secret(text), prefix: Buffer.from(prefix).toString("latin1"), ...attributes };
   });
-  return { values, source: [...new Set(all.map(({ source }) => source))].join(", ") || undefined };
+  return {
+    values: resolveAttributes(values, { problems, warnings }),
+    source: [...new Set(all.map(({ source }) => source))].join(", ") || undefined,
+  };
 }

@@ -27,3 +27,13 @@ export function withoutComments(lines: readonly string[]): string[] {
     throw new InputError("every line begins with #, so it has only comments: a secret that begins with # must be the only line");
   return secrets;
 }
+
+type TokenLine = { readonly token: string; readonly name?: string; readonly idempotencyNamespace?: string };
+
+/** Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE`. Any other line is returned whole, and its spaces make it an invalid token. */
+export function parseTokenLine(line: string): TokenLine {
+  const [token = "", ...words] = line.trim().split(/[ \t]+/);
+  const pairs = words.filter((word) => /^(name|idempotencyNamespace)=[^=]*$/.test(word)).map((word) => word.split("="));
+  const attributes = Object.fromEntries(pairs);
+  return Object.keys(attributes).length === words.length ? { token, ...attributes } : { token: line };
+}

@@ -28,6 +28,7 @@ const VARIABLES = {
   temporalNamespace: ["EPOXY_TEMPORAL_NAMESPACE", "TEMPORAL_NAMESPACE"],
   temporalUi: ["EPOXY_TEMPORAL_UI"],
   logLevel: ["EPOXY_LOG_LEVEL"],
+  auditLog: ["EPOXY_AUDIT_LOG"],
   shutdownDelayMs: ["EPOXY_SHUTDOWN_DELAY_MS"],
   allowedHosts: ["EPOXY_ALLOWED_HOSTS"],
   allowedOrigins: ["EPOXY_ALLOWED_ORIGINS"],

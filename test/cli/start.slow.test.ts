@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { configFolder } from "../support/certificates.ts";
@@ -51,13 +52,14 @@ async function setUp(t: TestContext, more: object = {}) {
 function start(t: TestContext, ...flags: string[]) {
   // The children inherit this option of Node.js, and print plain text as a crash would.
   const printsText = '--import=data:text/javascript,process.connected && console.error("plain text")';
-  const child = spawn(process.execPath, [printsText, launcher, "start", ...flags], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(process.execPath, [printsText, launcher, "start", ...flags], { stdio: ["ignore", "pipe", "pipe"] });
   t.after(() => void child.kill("SIGKILL"));
   const lines: string[] = [];
   createInterface({ input: child.stderr }).on("line", (line) => lines.push(line));
   const log = () => lines.map((line) => JSON.parse(line) as LogLine);
   return {
     lines,
+    stdout: text(child.stdout),
     log,
     signal: (signal: NodeJS.Signals) => child.kill(signal),
     exitCode: once(child, "close").then(([code]) => code as number | null),
@@ -68,7 +70,7 @@ function start(t: TestContext, ...flags: string[]) {
 
 test("epoxy start supervises the server and the worker from startup to shutdown", async (t) => {
   const { startStore, config, server, worker } = await setUp(t);
-  const service = start(t, "--config", config, "--shutdown-delay-ms", "3600000");
+  const service = start(t, "--config", config, "--shutdown-delay-ms", "3600000", "--audit-log", "stdout");
   const health = async (...flags: string[]) => (await runCli(["health", "--config", config, "--timeout", "60", ...flags])).code;
   const untilUp = () =>
     eventually(
@@ -102,6 +104,7 @@ test("epoxy start supervises the server and the worker from startup to shutdown"
   });
 
   await t.test("SIGTERM starts the shutdown delay, and a second SIGTERM stops both children", async () => {
+    await server("/v1/backup");
     service.signal("SIGTERM");
     await eventually("it drains", hangTimeoutMs, () => service.log().some(({ msg }) => msg.includes("shutdown delay")));
     // As a service manager does that signals every process. That must not count as a second signal.
@@ -112,6 +115,11 @@ test("epoxy start supervises the server and the worker from startup to shutdown"
     assert.deepEqual([...service.pidsOf("server"), ...service.pidsOf("worker")].filter(isRunning), []);
     assert.ok(service.log().some(({ child, output }) => child === "worker" && output === "plain text"));
     assert.deepEqual(new Set(service.log().map(({ role }) => role)), new Set(["supervisor", "server", "worker"]));
+  });
+
+  await t.test("stdout has the audit log and nothing else", async () => {
+    const { datacenter, operation } = JSON.parse(await service.stdout);
+    assert.deepEqual([datacenter, operation], ["paris", "GET /v1/backup"]);
   });
 });
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { Agent, request } from "undici";
 import { createCa, issue } from "../../cli/secrets/x509.ts";
@@ -32,10 +33,14 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
   const address = `127.0.0.1:${await freePort()}`;
   const flags = [
     `--listen=${address}`,
+    "--audit-log=stdout",
     `--api=${places[0].apiUrl}`,
     ...Object.keys(filesOf(own)).map((name) => `--${name}=${join(folder, name)}`),
   ];
-  const child = spawn(process.execPath, ["--import", "tsx", "cli/main.ts", "consul-gateway", ...flags], { stdio: "ignore" });
+  const child = spawn(process.execPath, ["--import", "tsx", "cli/main.ts", "consul-gateway", ...flags], {
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  const audited = text(child.stdout);
   const exited = once(child, "exit");
   t.after(() => child.kill("SIGKILL"));
   const get = async (path, ca, { cert, key } = own) => {
@@ -58,4 +63,5 @@ test("the gateway serves mutual TLS, reloads its certificate, and responds to bl
   child.kill("SIGTERM");
   assert.deepEqual(await blocked, { status: 404, index, text: "" });
   assert.deepEqual(await exited, [0, null]);
+  assert.match(await audited, /^{"type":"audit".*"role":"consul-gateway".*"outcome":"denied".*}\n$/);
 });

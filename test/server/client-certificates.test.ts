@@ -56,6 +56,16 @@ for (const [port, build] of Object.entries({ "the API": buildApp, "a worker's po
       assert.match(await send(`${url}/metrics`, certificate), new RegExp(`^401 .*${code}.*api-tls-ca`));
   });
 
+test("a request without a certificate is in the audit log", async (t) => {
+  const lines = [];
+  const { url } = await serve(t, (deps, tls) => buildApp({ ...deps, auditLog: (line) => lines.push(line) }, tls));
+  await send(`${url}/v1/kv/a`);
+  assert.deepEqual(
+    lines.map(({ address, outcome, error }) => [address, outcome, error]),
+    [["127.0.0.1", "denied", "untrustedCertificate"]],
+  );
+});
+
 test("a probe does not make its connection trusted", async (t) => {
   const { url } = await serve(t);
   const agent = new Agent({ ca: serverCa.cert, keepAlive: true, maxSockets: 1 });

@@ -127,6 +127,7 @@ function inFile(text: string): unknown {
 
 function sampleOf(field: string): string {
   if (field.endsWith("Ms")) return "1500";
+  if (field === "auditLog") return "stdout";
   if (field === "storeCapacity") return "50GiB";
   if (field === "redis" || field === "store") return "redis://10.0.0.9:6379";
   if (field.endsWith("Url") || field === "allowedOrigins") return "http://127.0.0.9:1";

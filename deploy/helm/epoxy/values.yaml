@@ -32,6 +32,8 @@ imagePullSecrets: []
 # The address of all ports. "::" accepts IPv6 and IPv4, and is needed where pods have IPv6 as their first or only family.
 listenAddress: 0.0.0.0
 logLevel: info
+# Whether the server and the Consul gateways write an audit log to stdout (docs/operating/audit.md).
+auditLog: false
 # After SIGTERM the server fails /readyz but keeps serving for this long, so that Services and load balancers stop sending requests first.
 shutdownDelaySeconds: 5
 # Whether API clients must present a certificate from the CA in ca.crt, in addition to a token.

@@ -179,6 +179,13 @@ describe("the chart", { skip: noHelm }, () => {
     assert.deepEqual(await render({ epoxy: { enabled: false } }, "epoxy", parent), []);
   });
 
+  test("auditLog turns on the audit log of the server and of the gateways", async () => {
+    const isAudited = (manifest: Manifest) => JSON.stringify(manifest).includes('{"name":"EPOXY_AUDIT_LOG","value":"stdout"}');
+    const audited = (await render({ auditLog: true, consulGateway: { enabled: true } })).filter(isAudited);
+    assert.deepEqual(audited.map(({ kind }) => kind).sort(), ["Deployment", "StatefulSet"]);
+    assert.equal(rendered.defaults.some(isAudited), false);
+  });
+
   test("an upgrade changes no immutable field", async () => {
     const [upgraded, quieter] = [await render({ image: { tag: "next" } }), await render({ logLevel: "warn" })];
     assert.notEqual(first(upgraded, "Job").metadata.name, first(rendered.defaults, "Job").metadata.name);

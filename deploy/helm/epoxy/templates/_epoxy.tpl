@@ -67,6 +67,9 @@ volumeMounts:
 - { name: EPOXY_PEER_LISTEN, value: "{{ $host }}:7111" }
 - { name: EPOXY_METRICS_LISTEN, value: "{{ $host }}:7119" }
 - { name: EPOXY_LOG_LEVEL, value: {{ .Values.logLevel }} }
+{{- if .Values.auditLog }}
+- { name: EPOXY_AUDIT_LOG, value: stdout }
+{{- end }}
 - { name: EPOXY_SHUTDOWN_DELAY_MS, value: {{ mul .Values.shutdownDelaySeconds 1000 | quote }} }
 - { name: EPOXY_TEMPORAL, value: {{ .Values.temporal.address | default "127.0.0.1:7233" | quote }} }
 - { name: EPOXY_TEMPORAL_NAMESPACE, value: {{ quote .Values.temporal.namespace }} }

@@ -49,6 +49,9 @@ spec:
             {{- end }}
           env:
             - { name: EPOXY_API, value: {{ uniq $apis | join "," | quote }} }
+            {{- if .Values.auditLog }}
+            - { name: EPOXY_AUDIT_LOG, value: stdout }
+            {{- end }}
             - { name: EPOXY_TOKEN_FILE, value: /etc/epoxy/secret/write-token }
             {{- include "epoxy.clientTlsEnv" . | nindent 12 }}
           ports: [{ name: consul, containerPort: 8501 }]

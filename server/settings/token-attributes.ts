@@ -1,0 +1,59 @@
+/** Validates the names and idempotency namespaces of tokens. No message quotes one, since it may be a misplaced token. */
+import { unwrapped } from "../../input/unwrapped.ts";
+import type { ApiToken } from "../access/tokens.ts";
+
+const ATTRIBUTE = /^[A-Za-z0-9][\w.@-]{0,62}$/;
+const RISK = "a retry can execute twice";
+
+type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
+
+/** Gives all entries of a token the attributes that any of them has. */
+export function resolveAttributes(entries: readonly ApiToken[], { problems, warnings }: Diagnostics): ApiToken[] {
+  const secrets = new Set(entries.map(secretOf));
+  const collect = (field: "name" | "idempotencyNamespace"): Map<string, string> => {
+    const found = new Map<string, string>();
+    for (const entry of entries) {
+      const [value, what] = [entry[field], `the ${field} of a token of scope ${entry.scope}`];
+      if (value === undefined) continue;
+      if (!ATTRIBUTE.test(value))
+        problems.push(`${what} must be 1 to 63 letters, digits, '.', '_', '@' or '-' and begin with a letter or digit`);
+      if (secrets.has(value)) problems.push(`${what} is itself a token: choose one that is no secret`);
+      if ((found.get(secretOf(entry)) ?? value) !== value) problems.push(`${what} differs between its entries: give it only one`);
+      found.set(secretOf(entry), value);
+    }
+    return found;
+  };
+  const [names, namespaces] = [collect("name"), collect("idempotencyNamespace")];
+  if (names.size + namespaces.size === 0) return [...entries];
+  const tokens = entries.map((entry) => ({
+    ...entry,
+    name: names.get(secretOf(entry)),
+    idempotencyNamespace: namespaces.get(secretOf(entry)),
+  }));
+  // These two catch a rotation in which the new token lacks the namespace of the old one.
+  if (changesNamespace(tokens, tokens))
+    problems.push(`tokens with the same name must have the same idempotencyNamespace, or ${RISK} after a rotation`);
+  const isolated = new Set(tokens.filter((each) => each.idempotencyNamespace !== undefined).map(permissionOf));
+  if (tokens.some((each) => (each.name ?? each.idempotencyNamespace) === undefined && isolated.has(permissionOf(each))))
+    warnings.push(
+      `a token has the scope and prefix of another, but not its idempotencyNamespace. If it replaces that token, give it the namespace, or ${RISK}. Otherwise give it a name`,
+    );
+  return tokens;
+}
+
+/** Whether a token, or one of the same name, has another namespace in `after`. */
+export function changesNamespace(before: readonly ApiToken[], after: readonly ApiToken[]): boolean {
+  return [secretOf, ({ name }: ApiToken) => name].some((idOf) => {
+    const known = new Map(before.map((each) => [idOf(each), each]));
+    known.delete(undefined);
+    return after.some((each) => (known.get(idOf(each)) ?? each).idempotencyNamespace !== each.idempotencyNamespace);
+  });
+}
+
+function secretOf({ token }: ApiToken): string {
+  return unwrapped(token.reveal());
+}
+
+function permissionOf({ scope, prefix }: ApiToken): string {
+  return `${scope} ${prefix}`;
+}
