@@ -15,7 +15,7 @@ import { integer } from "../cli/context.ts";
 import { apiUrl } from "../cli/dev/layout.ts";
 import type { StoreKind } from "../cli/dev/stores.ts";
 import { UsageError } from "../cli/exit.ts";
-import { createClient, type Snapshot, type WireBytes } from "../epoxy-client/src/client.ts";
+import { createClient, type FullClient, type Snapshot, type WireBytes } from "../epoxy-client/src/client.ts";
 import { readOptions } from "../scripts/options.mjs";
 import { keyOf, value } from "./capacity/data-set.ts";
 import { type LoadedCluster, startLoadedCluster } from "./capacity/loaded-cluster.ts";
@@ -24,7 +24,7 @@ import { describeHardware, describeLoadAverage, formatNumber } from "./paired/re
 import { runBenchmark, withScope } from "./paired/run.ts";
 
 /** `start` is the position before the first write. */
-type Run = LoadedCluster & { readonly client: ReturnType<typeof createClient>; readonly rate: number; readonly start: string };
+type Run = LoadedCluster & { readonly client: FullClient; readonly rate: number; readonly start: string };
 
 const options = readOptions(import.meta.url, {
   keys: { type: "string", default: "1000000" },
