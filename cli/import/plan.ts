@@ -25,7 +25,7 @@ export type Step = {
   /** The stored value that differs from `value`. Only a dry run keeps it. */
   readonly previous: WireBytes | undefined;
 };
-export type PlanOptions = {
+type PlanOptions = {
   /** Every key of the source begins with it. */
   readonly prefix: Name;
   readonly overwrite: boolean;
