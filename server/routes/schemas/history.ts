@@ -1,12 +1,12 @@
 /** The schemas of a key's history. */
 import { Type } from "typebox";
-import { Cursor, InstanceName, JsonValue, LeaseId, open, orNull, Version } from "./primitives.ts";
+import { Cursor, InstanceName, JsonValue, open, orNull, Version } from "./primitives.ts";
 
 const HistoryEntry = open("HistoryEntry", {
   version: Version,
   value: JsonValue,
   valueBytes: orNull(Type.Integer(), { description: "The size of the whole value; null for a deletion." }),
-  lease: Type.Optional(orNull(LeaseId, { description: "null: the version had no lease. Absent: that was not recorded." })),
+  lease: Type.Optional(orNull(Type.String(), { description: "null: the version had no lease. Absent: that was not recorded." })),
   instance: orNull(InstanceName),
   origin: orNull(Type.String(), { description: "The datacenter that proposed the write." }),
   atMs: orNull(Type.Integer(), { description: "When the write was proposed, in milliseconds since 1970." }),
