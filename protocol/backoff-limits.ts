@@ -10,6 +10,6 @@ export const backoffLimits = {
   backoffSlowReadMs: 50,
   /** It resumes early if the replica has executed nothing for this long, or for several times as long with a backlog. */
   backoffIdleMs: 5_000,
-  /** It also resumes if a peer sends it one pre-accept more often than this. */
+  /** It also resumes if a peer asks it for one vote more often than this. */
   backoffRefusalsMax: 5,
 } as const;

@@ -9,6 +9,8 @@ export type ProcessHeartbeats = {
   isConfirmed(name: string): boolean;
   /** Writes this process's heartbeat if it is due, and removes processes whose heartbeats have stopped. */
   beat(): Promise<void>;
+  /** Drops the processes that have shut down since the last heartbeat. It writes nothing. */
+  refresh(): Promise<void>;
   /** Removes this process at shutdown, so that the others need not wait for its heartbeat to time out. */
   deregister(): Promise<void>;
 };
@@ -54,6 +56,11 @@ export function createProcessHeartbeats(ctx: Dependencies): ProcessHeartbeats {
         return [...stored.filter((other) => other.name !== processName && !isGone(other)), heartbeat(before + 1)];
       });
       writtenMs = nowMs;
+    },
+    async refresh() {
+      const [record] = await store.read("processes", [""]);
+      const isListed = ({ name }: ProcessHeartbeat) => name === processName || record?.processes.some((other) => other.name === name);
+      if (processes?.every(isListed) === false) processes = processes.filter(isListed);
     },
     async deregister() {
       if (writtenMs !== null) await write((stored) => stored.filter(({ name }) => name !== processName));

@@ -4,7 +4,6 @@
  */
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
-import type { InstanceId } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { ownStatus } from "../core/identity.ts";
 import type { ProcessHeartbeats } from "../core/processes.ts";
@@ -21,17 +20,9 @@ export type Backoff = {
   refuses(request: PeerRequest): boolean;
 };
 
-/** The requests that read or write the conflict index. */
-const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([
-  "preAccept",
-  "accept",
-  "commit",
-  "shortCommit",
-  "recover",
-  "validate",
-  "waiting",
-  "readIndex",
-]);
+/** The requests that write instances or the conflict index. Their sender retries a vote for as long as it needs it. */
+const VOTES: ReadonlySet<PeerRequest["kind"]> = new Set(["preAccept", "accept", "recover", "validate"]);
+const CONTENDED: ReadonlySet<PeerRequest["kind"]> = new Set([...VOTES, "commit", "shortCommit", "waiting"]);
 
 /** Enough for a transaction whose cache is only stale, such as the process heartbeat. */
 const ATTEMPTS_DURING_BACKOFF = 2;
@@ -45,13 +36,13 @@ const ROUND_TRIPS_PER_ADVANCE = 10;
 const RECOVERED = "the store is fast, and the replica has no backlog";
 
 type Refusals = {
-  /** How often the pre-accept of each recent instance was refused. */
-  readonly counts: Map<InstanceId, { count: number; readonly firstMs: number }>;
+  /** How often each recent vote was refused, by its kind and instance. */
+  readonly counts: Map<string, { count: number; readonly firstMs: number }>;
   /** A peer keeps sending one here, so it needs this vote and reaches no other server. */
   isVoteNeeded: boolean;
 };
 
-export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed">): Backoff {
+export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, "processes" | "isConfirmed" | "refresh">): Backoff {
   const { store } = ctx;
   let isStarving = createStarvationCheck(ctx);
   let active: { readonly ended: Promise<void>; readonly refusals: Refusals } | null = null;
@@ -64,7 +55,7 @@ export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, 
     ctx.meter.count("epoxy_contention_backoffs_total");
     ctx.log.warn({}, "this server backs off, because its transactions conflict with another server's: check the CPU and the store");
     store.limitAttempts(ATTEMPTS_DURING_BACKOFF);
-    const reason = await awaitEnd(ctx, refusals, mayBackOff);
+    const reason = await awaitEnd(ctx, refusals, mayBackOff, heartbeats.refresh);
     store.limitAttempts(null);
     store.dropCache();
     // A lost server is listed until its heartbeat has timed out.
@@ -82,20 +73,25 @@ export function createBackoff(ctx: Context, heartbeats: Pick<ProcessHeartbeats, 
     current: () => active?.ended ?? null,
     refuses(request) {
       if (active === null || active.refusals.isVoteNeeded || !CONTENDED.has(request.kind)) return false;
-      if (request.kind === "preAccept") recordRefusal(ctx, active.refusals, request.id);
+      if (VOTES.has(request.kind) && "id" in request) recordRefusal(ctx, active.refusals, `${request.kind} ${request.id}`);
       return !active.refusals.isVoteNeeded;
     },
   };
 }
 
-function recordRefusal({ clock, limits }: Context, refusals: Refusals, id: InstanceId): void {
-  const refused = refusals.counts.get(id) ?? { count: 0, firstMs: clock.monotonicMs() };
-  refusals.counts.set(id, refused);
+function recordRefusal({ clock, limits }: Context, refusals: Refusals, vote: string): void {
+  const refused = refusals.counts.get(vote) ?? { count: 0, firstMs: clock.monotonicMs() };
+  refusals.counts.set(vote, refused);
   refusals.isVoteNeeded = ++refused.count > limits.backoffRefusalsMax;
 }
 
 /** Step 77c. Never rejects. @returns why the backoff ends */
-async function awaitEnd(ctx: Context, refusals: Refusals, mayBackOff: () => boolean): Promise<string> {
+async function awaitEnd(
+  ctx: Context,
+  refusals: Refusals,
+  mayBackOff: () => boolean,
+  refreshProcesses: () => Promise<void>,
+): Promise<string> {
   const { clock, limits, progress, stop } = ctx;
   const startMs = clock.monotonicMs();
   let advanced = { executed: progress.executed, atMs: startMs };
@@ -103,10 +99,10 @@ async function awaitEnd(ctx: Context, refusals: Refusals, mayBackOff: () => bool
     await clock.sleep(limits.syncEveryMs, stop.signal);
     if (stop.signal.aborted) return "it is stopping";
     const readMs = clock.monotonicMs();
-    await refreshProgress(ctx).catch(ctx.fatal);
+    await Promise.all([refreshProgress(ctx), refreshProcesses()]).catch(ctx.fatal);
     const nowMs = clock.monotonicMs();
     if (!frontierWithin(progress.executed, advanced.executed)) advanced = { executed: progress.executed, atMs: nowMs };
-    for (const [id, { firstMs }] of refusals.counts) if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(id);
+    for (const [vote, { firstMs }] of refusals.counts) if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(vote);
 
     if (refusals.isVoteNeeded) return "a peer reaches no other server";
     if (!mayBackOff()) return "it is the first server now, or the replica no longer votes";

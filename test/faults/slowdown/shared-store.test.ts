@@ -1,6 +1,7 @@
 /** The contention backoff of two servers that starve each other on a slow store (PROPOSAL 77). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { instanceId } from "../../../protocol/ids.ts";
 import { type Process, running } from "../../../sim/datacenter.ts";
 import { createWorld, pause } from "../../../sim/world.ts";
 import { SHARED_KEY, startLoad, TIMEOUT_MS, write } from "./load.ts";
@@ -85,6 +86,42 @@ test("a server ends its backoff for a peer that needs its vote and reaches no ot
       running(survivor)[0].replica.propose({ commands, idempotencyKey: null, timeoutMs: TIMEOUT_MS }),
       within(scene, 4_000, () => !server.replica.isBackingOff()).then(assert.ok),
     ]);
+  }));
+
+test("a server ends its backoff at once when the other one shuts down", () =>
+  duringBackoff(async (scene, server, other) => {
+    scene.bad.slowStore = { ms: 60, untilMs: Number.POSITIVE_INFINITY };
+    const { processes } = server.replica.report();
+    await within(scene, 20_000, () => server.replica.report().processes !== processes);
+    assert.ok(server.replica.isBackingOff(), "it has just written its heartbeat");
+    await other.replica.stop();
+    assert.ok(await within(scene, 1_000, () => !server.replica.isBackingOff()));
+  }));
+
+/** The survivor needs the replies of `server` but writes nothing, while the writes of `other` keep the backoff going. */
+function withQuietSurvivor(body: (survivor: Process["replica"]) => Promise<unknown>): Promise<void> {
+  return duringBackoff(async (scene, server, other) => {
+    scene.isOver = true;
+    scene.bad.slowStore = { ms: 60, untilMs: Number.POSITIVE_INFINITY };
+    await pause(scene.world, 3_000);
+    other.replica.handle = server.replica.handle;
+    const [lost, survivor] = scene.healthy;
+    for (const each of running(lost)) each.kill("stopped");
+    scene.isOver = false;
+    scene.arrive("own", scene.bad, 2, (n) => write(scene, scene.bad, n, `own/${n}`));
+    assert.ok(server.replica.isBackingOff());
+    await body(running(survivor)[0].replica);
+  });
+}
+
+test("a backoff does not block the linearizable reads of a peer that reaches no other server", () =>
+  withQuietSurvivor((survivor) => survivor.awaitAllWrites(1_000)));
+
+test("a backoff does not block the recoveries of a peer that reaches no other server", () =>
+  withQuietSurvivor(async (survivor) => {
+    let id = instanceId(survivor.report().self, 20);
+    while ((await survivor.instance(id)) !== null) id++;
+    await survivor.recover(id, 4_000);
   }));
 
 test("no server backs off on a fast store", () =>
