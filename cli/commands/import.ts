@@ -22,6 +22,7 @@ import { readBackup } from "../import/backup.ts";
 import { readFolder } from "../import/folder.ts";
 import { binaryName, createKeySet, type KeySet, leaveOutLocks, type Name } from "../import/key-set.ts";
 import { type Action, planImport, type Step } from "../import/plan.ts";
+import { keepOverwritten } from "../import/previous.ts";
 import { noteDifferent, printPlan } from "../import/report.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { io } from "../io.ts";
@@ -86,12 +87,8 @@ function keepsExisting({ ifAbsent, overwrite, prefix, only }: Options): boolean 
 }
 
 /** Writes only what differs. @param isStreamed this is the dry run of `importStream`, and follows its rules */
-async function importDifference(
-  { client, options }: Context<Options>,
-  source: KeySet,
-  prefix: Name,
-  isStreamed = false,
-): Promise<ExitCode> {
+async function importDifference(context: Context<Options>, source: KeySet, prefix: Name, isStreamed = false): Promise<ExitCode> {
+  const { client, options } = context;
   const { prune = false, dryRun = false, strict = false } = options;
   const overwrite = !keepsExisting(options);
   if (!isStreamed) leaveOutLocks(source);
@@ -101,7 +98,10 @@ async function importDifference(
   const batches = batchesOf(plan);
   if (batches.length > 1 && !isStreamed) note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
   if (isStreamed && overwrite && has("same")) note("An import of a file without --prune also rewrites the keys that do not differ.");
-  if (!dryRun) await writePlan(client, plan, batches, options.json === true);
+  if (!dryRun) {
+    await keepOverwritten(context, plan);
+    await writePlan(client, plan, batches, options.json === true);
+  }
   await printPlan(plan, source, batches.length <= 1 && !isStreamed, options);
   const isEmpty = source.values.size + source.leased.size === 0;
   if (isEmpty) note(`The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`);

@@ -5,9 +5,6 @@ import { test } from "node:test";
 import { blocksOf, patternOf } from "../support/doc-blocks.ts";
 import { importStage } from "./import-stage.ts";
 
-// The virtual clock would run on while the commands are loaded.
-await import("../../cli/commands/history.ts");
-
 test("the configuration guide leads from a git folder through its diff to a rollback", async (t) => {
   const { run, root, stored } = await importStage(t);
   const cwd = process.cwd();

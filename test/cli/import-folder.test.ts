@@ -181,7 +181,26 @@ test("--dry-run prints an escaped diff, and needs only the read scope for the pr
   assert.deepEqual([(await as("write", "del app/a --dry-run")).code, txns], [2, []]);
   assert.equal((await as("read", `import ./c ${PRUNE}`)).code, 1);
   assert.equal((await as("write", "import ./c --prefix other/ --dry-run")).code, 1);
-  assert.equal((await as("write", `import ./c ${PRUNE}`)).stdout, "3 keys written, 1 deleted, 1 were there already\n");
+  const { stdout, stderr } = await as("write", `import ./c ${PRUNE}`);
+  assert.deepEqual([stdout, stderr], ["3 keys written, 1 deleted, 1 were there already\n", ""]);
+});
+
+test("an import can be rolled back although the writes of the old values have left the change stream", async (t) => {
+  const { run, save, fill, stored, cluster, servers, urlOf } = await importStage(t);
+  const good = { "app/1": "good", "app/2": "good" };
+  await fill(good);
+  save({ "c/1": "bad", "c/2": "bad" });
+  for (const id of [1, 2]) {
+    await cluster.read(id, "app/1");
+    const { disk } = cluster.datacenter(id);
+    disk.trimmed += disk.changes.splice(0).length;
+  }
+  servers[2].isListening = false;
+  const { code, stderr } = await run(`import ./c ${PRUNE}`, { env: { EPOXY_API: [1, 2, 3].map((id) => urlOf(id)).join() } });
+  assert.deepEqual([code, await stored()], [0, { "app/1": "bad", "app/2": "bad" }]);
+  for (const id of [1, 2]) await run(`rollback app/${id} --to 1`, { env: { EPOXY_API: urlOf(id) } });
+  assert.deepEqual(await stored(), good);
+  assert.deepEqual(stderr.match(/\S+(?= may not keep the overwritten values)/g), [urlOf(3)]);
 });
 
 test("applying a diff to the previous value gives the new one", () => {

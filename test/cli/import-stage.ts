@@ -11,14 +11,16 @@ export const DAY_MS = 86_400_000;
 
 export async function importStage(t: TestContext, deps = {}, token?: string) {
   // The virtual clock would run on while the commands are loaded.
-  await Promise.all(["run", "commands/import", "commands/del"].map((name) => import(`../../cli/${name}.ts`)));
-  const { cluster, urlOf } = await virtualDatacenters(t, deps);
+  await Promise.all(
+    ["run", "commands/import", "commands/del", "commands/export", "commands/history"].map((name) => import(`../../cli/${name}.ts`)),
+  );
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, deps);
   const root = mkdtempSync(join(tmpdir(), "epoxy-import-"));
   t.after(() => rmSync(root, { recursive: true }));
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
   const txns = [];
   return {
-    ...{ cluster, client, root, txns },
+    ...{ cluster, servers, urlOf, client, root, txns },
     /** In `words`, `./` stands for the temporary folder. */
     run(words: string, { input = "", env = {}, aroundTxn = (send) => send() } = {}) {
       const createClient = (options) => {
