@@ -12,8 +12,12 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
   const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
   const prefix = text === undefined ? undefined : keyOf(text, options);
   let written = 0;
+  // The newline of a page is held back, so that `import --prune` can tell an export that failed or was killed from a complete one.
+  let held = "";
   const onPage = async (lines: string, keys: number): Promise<void> => {
-    write(lines);
+    const text = held + lines;
+    held = io().stdout.isTTY ? "" : text.slice(-1);
+    write(text.slice(0, text.length - held.length));
     await drained();
     written = keys;
     progress?.say(`${keys} keys`);
@@ -25,6 +29,7 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
       note(`The export ended after ${written} keys, so it is not complete.`);
       throw error;
     });
+  write(held);
   // Standard output has only keys, so that every release can import it.
   if (position === undefined) note(`${written} keys`);
   else note(asJson ? JSON.stringify({ keys: written, position }) : `${written} keys at position ${position}`);

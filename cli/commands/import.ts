@@ -54,6 +54,9 @@ const TOO_MANY_REPEATS =
   "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
 const MAY_BE_TRUNCATED =
   "--prune cannot tell whether a pipe has delivered all entries, unless they are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
+const UNTERMINATED =
+  "its last line has no newline, as after an export that failed, so --prune could delete the keys that are missing. Export it again, or add the newline if it is complete";
+const CLOSING_BRACE = 0x7d;
 
 const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
@@ -200,8 +203,15 @@ async function* entriesOf({ name, isPipe, read }: Source, options: Options, warn
   const prefix = toWire(keyOf(options.prefix ?? "", options));
   const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
   let [count, isDelimited] = [0, true];
+  let lastByte: number | undefined;
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of uncompressed(read())) {
+      lastByte = chunk.at(-1) ?? lastByte;
+      yield chunk;
+    }
+  }
   try {
-    for await (const values of jsonValuesOf(uncompressed(read()))) {
+    for await (const values of jsonValuesOf(chunks())) {
       yield values.flatMap((value) => decoder.decode(value));
       count += values.length;
       isDelimited &&= count <= 1 && values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
@@ -209,6 +219,7 @@ async function* entriesOf({ name, isPipe, read }: Source, options: Options, warn
     warnings.push(...decoder.finish());
     // JSON lines have no trailer, so a writer that fails between two lines leaves a valid input.
     if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
+    if (options.prune && !isDelimited && lastByte === CLOSING_BRACE) throw new InputError(UNTERMINATED);
   } catch (error) {
     if (error instanceof InputError)
       throw new UsageError(`${name}: ${error.message}${NOT_JSON_AT_ALL.test(error.message) ? HOW_TO_EXPORT : ""}`);

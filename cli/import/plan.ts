@@ -105,11 +105,12 @@ async function* readByName(client: Reader, source: KeySet, { prefix }: PlanOptio
   }
 }
 
-/** An export of `shop/`, imported with `--prefix shop/ --prune`, would replace every key by one in `shop/shop/`. */
+/** An export of `shop/` or of all keys, imported with `--prefix shop/ --prune`, would replace every key by one in `shop/shop/`. */
 function refuseDoubledPrefix(steps: readonly Step[], { values }: KeySet, prefix: Name): void {
   const movesKey = steps.some(({ action, name }) => action === "delete" && values.has(prefix + name));
-  if (movesKey && [...values.keys()].every((name) => name.startsWith(prefix + prefix)))
+  const keepsKey = steps.some(({ name, value, version }) => value !== undefined && version !== null && !name.startsWith(prefix + prefix));
+  if (movesKey && !keepsKey)
     throw new UsageError(
-      "every key of the source begins with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys",
+      "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys",
     );
 }

@@ -10,6 +10,7 @@ import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
 import { CONSUL_LOCK_FLAGS } from "../../input/entry-formats.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { fc } from "../support/fast-check.ts";
+import { virtualClock } from "../support/virtual-clock.ts";
 import { DAY_MS, importStage } from "./import-stage.ts";
 
 const PRUNE = "--prefix app/ --overwrite --prune";
@@ -88,6 +89,7 @@ test("wrong options, and a source that is empty, incomplete or partly unreadable
   save({ empty: "", cut: numbered(2).slice(0, -5), gz: gzipSync(numbered(2)).subarray(0, -4) });
   save({ leased: linesOf([{ key: "a", value: "1", lease: "0".repeat(32) }]), export: linesOf([{ key: "app/old", value: "1" }]) });
   save({ etcd: linesOf([{ header: {}, kvs: [{ key: "YQ==", value: "YQ==" }], more: true, count: 2 }]) });
+  save({ all: linesOf(["app/old", "other"].map((key) => ({ key, value: "1" }))) });
   symlinkSync("missing", `${root}/dangling/z`);
   symlinkSync("z", `${root}/loop/z`);
   for (const [words, exitCode, message] of [
@@ -103,7 +105,7 @@ test("wrong options, and a source that is empty, incomplete or partly unreadable
     ...["dangling", "loop", "missing", "missing/"].map((name) => [`./${name} ${PRUNE}`, 1, /cannot be read/]),
     [`./cut ${PRUNE}`, 2, /line 2/],
     [`./large ${PRUNE}`, 2, /z has 1048577 bytes/],
-    [`./export ${PRUNE}`, 2, /would double it/],
+    ...["export", "all"].map((name) => [`./${name} ${PRUNE}`, 2, /would double it/]),
     [`- ${PRUNE}`, 2, /whether a pipe has delivered all/],
   ]) {
     const { code, stdout } = await run(`import ${words} --json`, { input: numbered(1) });
@@ -111,6 +113,25 @@ test("wrong options, and a source that is empty, incomplete or partly unreadable
     assert.match(JSON.parse(stdout).error.message, message);
   }
   assert.deepEqual(await stored(), { "app/old": "1" });
+});
+
+test("--prune refuses an export that ended between two pages, which can still be imported without it", async (t) => {
+  const { run, save, fill, stored, cluster } = await importStage(t);
+  await fill({ "s/a": "1", "s/b": "2", "app/s/b": "old" });
+  const onePerPage = (list, query) => list({ ...query, limit: 1 });
+  const whole = await run("export s/", { aroundList: onePerPage });
+  assert.equal(whole.stdout, '{"key":"s/a","value":"1"}\n{"key":"s/b","value":"2"}\n');
+  const cut = await run("export s/ --read linearizable", {
+    aroundList: (list, query) => onePerPage(list, query).finally(() => cluster.isolate(1)),
+  });
+  cluster.heal();
+  await virtualClock.sleep(5_000);
+  save({ whole: whole.stdout, cut: cut.stdout, gz: gzipSync(cut.stdout) });
+  for (const name of ["cut", "gz"]) assert.match((await run(`import ./${name} ${PRUNE}`)).stderr, /last line has no newline/);
+  assert.deepEqual(await stored("app/"), { "app/s/b": "old" });
+  assert.equal((await run("import ./cut --prefix app/")).stdout, "1 keys written\n");
+  await run(`import ./whole ${PRUNE}`);
+  assert.deepEqual(await stored("app/"), { "app/s/a": "1", "app/s/b": "2" });
 });
 
 test("512 changes are one transaction, and of more the deletes wait for every write", async (t) => {

@@ -1,4 +1,4 @@
-/** Three datacenters in virtual time, a temporary folder, and a command line whose transactions a test can intercept. */
+/** Three datacenters in virtual time, a temporary folder, and a command line whose lists and transactions a test can intercept. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
@@ -22,10 +22,10 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
   return {
     ...{ cluster, servers, urlOf, client, root, txns },
     /** In `words`, `./` stands for the temporary folder. */
-    run(words: string, { input = "", env = {}, aroundTxn = (send) => send() } = {}) {
+    run(words: string, { input = "", env = {}, aroundTxn = (send) => send(), aroundList = (list, query) => list(query) } = {}) {
       const createClient = (options) => {
         const real = virtualClient(t, options);
-        return { ...real, txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)) };
+        return { ...real, list: (query) => aroundList(real.list, query), txn: (txn) => txns.push(txn) && aroundTxn(() => real.txn(txn)) };
       };
       const args = words.split(/ +/).map((word) => word.replace(/^\.\//, `${root}/`));
       return runCli(args, { env: { EPOXY_API: urlOf(1), ...env }, input, createClient });
