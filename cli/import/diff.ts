@@ -1,5 +1,6 @@
 /** The difference between two values, as the hunks of a unified diff without context lines. */
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { flagsOf, withoutHeader } from "../../epoxy-client/src/consul-header.ts";
 
 /** Bounds the quadratic search for common lines. Beyond it, all lines from the first to the last change are one hunk. */
 const CELLS_MAX = 4_000_000;
@@ -12,8 +13,14 @@ export function printable(text: string): string {
   });
 }
 
+/** The header of the Consul gateway is not text, and would hide the changed lines. */
 export function diffOf(previous: WireBytes, value: WireBytes): string[] {
-  const [from, to] = [fromWire(previous), fromWire(value)];
+  const [before, after] = [flagsOf(previous), flagsOf(value)];
+  const hunks = hunksOf(fromWire(withoutHeader(previous)), fromWire(withoutHeader(value)));
+  return before === after ? hunks : [`\\ Consul flags: ${before} before, ${after} after`, ...hunks];
+}
+
+function hunksOf(from: Uint8Array, to: Uint8Array): string[] {
   const [before, after] = [linesOf(from), linesOf(to)];
   if (before === null || after === null) return [`\\ Binary value: ${from.length} bytes before, ${to.length} after`];
   let start = 0;

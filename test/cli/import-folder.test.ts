@@ -7,6 +7,7 @@ import { gzipSync } from "node:zlib";
 import { diffOf } from "../../cli/import/diff.ts";
 import { createKeySet } from "../../cli/import/key-set.ts";
 import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
+import { encodeConsulValue } from "../../input/consul-value.ts";
 import { CONSUL_LOCK_FLAGS } from "../../input/entry-formats.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { fc } from "../support/fast-check.ts";
@@ -222,6 +223,13 @@ test("an import can be rolled back although the writes of the old values have le
   for (const id of [1, 2]) await run(`rollback app/${id} --to 1`, { env: { EPOXY_API: urlOf(id) } });
   assert.deepEqual(await stored(), good);
   assert.deepEqual(stderr.match(/\S+(?= may not keep the overwritten values)/g), [urlOf(3)]);
+});
+
+test("the diff of a value with Consul's flags shows its lines, and the loss of the flags", () => {
+  const flagged = {
+    base64: Buffer.from(encodeConsulValue({ value: Buffer.from("a\n"), flags: 42n, lockIndex: 0, session: null })).toString("base64"),
+  };
+  assert.deepEqual(diffOf(flagged, "b\n"), ["\\ Consul flags: 42 before, 0 after", "@@ -1,1 +1,1 @@", "-a", "+b"]);
 });
 
 test("applying a diff to the previous value gives the new one", () => {
