@@ -114,6 +114,9 @@ podDisruptionBudget:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # The key of the Secret that Prometheus sends, whole, as its token. If read-token has a name or several lines, add a key that has only
+  # one of its tokens.
+  tokenKey: read-token
   labels: {}
 prometheusRule:
   enabled: false

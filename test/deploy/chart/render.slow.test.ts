@@ -186,6 +186,17 @@ describe("the chart", { skip: noHelm }, () => {
     assert.equal(rendered.defaults.some(isAudited), false);
   });
 
+  test("every scrape takes its token from tokenKey, or from read-token with the values of an older chart", async () => {
+    for (const tokenKey of ["metrics-token", null]) {
+      const manifests = await render({ serviceMonitor: { enabled: true, tokenKey }, consulGateway: { enabled: true } });
+      const endpoints = manifests.filter(({ kind }) => kind === "ServiceMonitor").flatMap(({ spec }) => spec.endpoints);
+      assert.deepEqual(
+        endpoints.map(({ authorization }) => authorization.credentials.key),
+        Array(3).fill(tokenKey ?? "read-token"),
+      );
+    }
+  });
+
   test("an upgrade changes no immutable field", async () => {
     const [upgraded, quieter] = [await render({ image: { tag: "next" } }), await render({ logLevel: "warn" })];
     assert.notEqual(first(upgraded, "Job").metadata.name, first(rendered.defaults, "Job").metadata.name);
