@@ -69,7 +69,7 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
   });
   app.setErrorHandler(createErrorHandler(deps));
   addBodyDrain(app);
-  addConnectionClose(app, deps.isDraining);
+  addConnectionClose(app, () => deps.isDraining?.() === true || deps.replica.isBackingOff());
   ignoreExpectations(app);
   addJsonParser(app);
   const admission = createAdmission({

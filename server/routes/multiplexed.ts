@@ -115,7 +115,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   app.post(MULTIPLEXED_PATH, options, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     const requests = parseList(request.body);
-    const output = openResponse(reply, deps.clock, app.server.listening && deps.isDraining?.() !== true);
+    const output = openResponse(reply, deps.clock, app.server.listening && deps.isDraining?.() !== true && !deps.replica.isBackingOff());
     const carrier: Carrier = {
       headers: request.headers,
       permissions: request.permissions,
