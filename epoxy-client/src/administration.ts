@@ -66,7 +66,8 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
     /** Sends a GET to any path, for requests that have no method here. Throws if the response is an error. */
     async raw(path: string, options: CallOptions = {}): Promise<EndpointResponse> {
       checkOptions("raw", options, callNames);
-      return invoke(get(path, options, (response) => response));
+      const isTooOld = ({ code }: { readonly code: string }): boolean => code === "notFound" && path.startsWith("/v1/history?");
+      return invoke({ ...get(path, options, (response) => response), isTooOld });
     },
     /** Forms a cluster from datacenters with empty stores. It changes nothing if one of them is in a cluster, so it is safe to retry. */
     async init(datacenters: readonly FoundingMember[], options: CallOptions & { readonly single?: boolean } = {}): Promise<InitResponse> {

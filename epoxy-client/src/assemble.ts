@@ -105,6 +105,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     requestKeys: createRequestKeys(runtime),
     unsettled: new Map(),
     unknownPaths: new Map(),
+    snapshotEndpoints: new Map(),
     closed: closing.signal,
   };
   const invoke: Invoke = (what) => callMonotonic(transport, what);

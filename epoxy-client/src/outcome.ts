@@ -51,6 +51,8 @@ export type Call<T> = {
   readonly older?: (() => Call<T>) | undefined;
   /** An equivalent request for servers that refuse an option of this one. */
   readonly without?: { readonly option: string; readonly call: () => Call<T> } | undefined;
+  /** Recognizes the refusal of a server that is too old for this read, which then goes to the other endpoints. */
+  readonly isTooOld?: ((error: RequestError) => boolean) | undefined;
   /** The option of this call that older servers refuse. Then the error says so. */
   readonly newer?: string | undefined;
 };

@@ -1,13 +1,14 @@
 /** Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's change stream. */
 import { fromWire, queryOf, toWire, type WireBytes } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
-import { NothingHappened } from "./errors.ts";
+import { NothingHappened, type RequestError } from "./errors.ts";
 import type { ListOptions } from "./lists.ts";
 import { callMonotonic } from "./monotonic-reads.ts";
 import { checkOptions, type Names } from "./options.ts";
 import { type Call, jsonWith } from "./outcome.ts";
 import { call, type Transport } from "./transport.ts";
 import type { KeyResponse } from "./types.ts";
+import { streamOf } from "./watch.ts";
 
 export type SnapshotOptions = CallOptions &
   Pick<ListOptions, "prefix" | "read"> & {
@@ -52,7 +53,7 @@ export function createSnapshot(transport: Transport) {
         return await mergePages(transport, first, { ...given, maxBytes });
       } catch (error) {
         if (!(error instanceof NothingHappened)) throw error;
-        if (error.status === 400 && error.details["where"] === "query" && error.message.includes("snapshot")) throw tooOld(error);
+        if (isTooOld(error)) throw tooOld(error);
         // The first page has already tried every endpoint. A later one may have spent its whole timeout at one.
         const isStalled = first !== null && (error.status === null ? stalls.has(error.code) : error.status >= 500);
         if (attempt === attemptsMax || !(error.status === 412 || isStalled)) throw error;
@@ -73,13 +74,15 @@ async function mergePages(transport: Transport, first: Page, given: SnapshotOpti
       if (entry.deleted) merged.delete(name);
       else merged.set(name, entry);
     }
-    if (page.cursor === null)
+    if (page.cursor === null) {
+      transport.snapshotEndpoints.set(streamOf(page.position), page.endpoint);
       return { entries: [...merged.keys()].sort().map((name) => merged.get(name) as KeyResponse), position: page.position };
+    }
     page = await call(stickyTo(transport, page.endpoint), pageCall(given, { cursor: page.cursor }));
   }
 }
 
-/** No page is hedged: a cursor is valid in only one datacenter, and a watch needs the position of the client's usual one. */
+/** No page is hedged: a cursor is valid in only one datacenter, and a watch should continue at the client's usual one. */
 function pageCall(given: SnapshotOptions, { read, cursor }: Pick<ListOptions, "read"> & { readonly cursor?: string }): Call<Page> {
   return {
     method: "GET",
@@ -88,6 +91,7 @@ function pageCall(given: SnapshotOptions, { read, cursor }: Pick<ListOptions, "r
     effect: "read",
     needs: read === "linearizable" ? "shared" : "local",
     linearizable: read === "linearizable" ? undefined : () => pageCall(given, { read: "linearizable" }),
+    isTooOld,
     take(response) {
       const page = jsonWith<Page>("entries")(response);
       // A proxy that drops the parameter must not turn the snapshot into a plain list.
@@ -118,6 +122,10 @@ function sizeOf({ key, value }: KeyResponse): number {
 function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): NothingHappened {
   const message = `the snapshot of ${JSON.stringify(toWire(prefix))} exceeds the client's memory limit of ${maxBytes} bytes after ${keys} keys: read a narrower prefix, take a backup, or raise maxBytes of client.snapshot`;
   return new NothingHappened({ code: "tooLarge", message, status: null, endpoint: "", details: { maxBytes } });
+}
+
+function isTooOld({ status, details, message }: RequestError): boolean {
+  return status === 400 && details["where"] === "query" && message.includes("snapshot");
 }
 
 function tooOld(refusal: NothingHappened): NothingHappened {

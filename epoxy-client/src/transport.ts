@@ -42,6 +42,8 @@ export type Transport = Ports & {
   readonly unsettled: Map<string | undefined, OutcomeUnknown>;
   /** Paths and options that an endpoint does not know, and until when to believe that. Its server may be upgraded. */
   readonly unknownPaths: Map<string, number>;
+  /** By the name of a change stream: the endpoint that served its latest snapshot, where a watch can continue. */
+  readonly snapshotEndpoints: Map<string, string>;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
 };
@@ -107,6 +109,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
       key = requestKeys.make();
       continue;
     }
+    if (what.isTooOld?.(outcome) === true && order().some((url) => !reasons.has(url))) continue;
     const areAllOther = [...transport.throttles.keys()].every((url) => reasons.get(url)?.code === otherClusterCode);
     if (!areAllOther && isRetryable(outcome, what)) continue;
     last = outcome;

@@ -122,7 +122,7 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
     }
     const outageMs: number = runtime.nowMs() - (lastSeen?.atMs ?? 0);
     const stayMs = lastSeen === null ? 0 : reconnectMs.same - outageMs;
-    const url: string = lastSeen !== null && stayMs > 0 ? lastSeen.url : (endpoints.order()[0] as string);
+    const url: string = lastSeen !== null && stayMs > 0 ? lastSeen.url : endpointFor(transport, lastSeen === null ? after : undefined);
     const leftMs = lastSeen === null && options.timeoutMs != null ? Math.max(1, beganMs + timeoutMs - runtime.nowMs()) : headersMs.most;
     const waitMs = stayMs > 0 ? Math.max(headersMs.least, stayMs) : Math.min(headersMs.most, leftMs);
     const requestedMs = runtime.nowMs();
@@ -158,6 +158,18 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
     if (wasOpen) lastSeen = { url, atMs: lastSeenMs() };
     await backOff(runtime, failures, signal);
   }
+}
+
+/** The name of the change stream that a position belongs to. */
+export function streamOf(position: string): string {
+  return String(position).split(":", 1)[0] as string;
+}
+
+/** A watch continues where its snapshot was read. Any other datacenter would respond with a gap, and so cause the next snapshot. */
+function endpointFor({ endpoints, snapshotEndpoints }: Transport, after = ""): string {
+  const urls = endpoints.order();
+  const source = snapshotEndpoints.get(streamOf(after));
+  return urls.find((url) => url === source && endpoints.isReady(url)) ?? (urls[0] as string);
 }
 
 /** `openMs`: how long the stream was open when the server sent this. */

@@ -6,7 +6,7 @@ import { Secret } from "../../server/access/secret.ts";
 import { parseQuery } from "../../server/http/json.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { set, until } from "../support/virtual-cluster.ts";
+import { formed, set, until } from "../support/virtual-cluster.ts";
 import { virtualDatacenters, virtualServer } from "../support/virtual-servers.ts";
 
 const prefix = "a/";
@@ -170,4 +170,57 @@ test("a page times out if the store hangs, and counts as in flight until the sto
   t.mock.method(store, "lastChange", () => new Promise(() => {}));
   assert.match((await get("", { "epoxy-timeout-ms": "500" })).error.message, /store did not respond in time/);
   assert.equal((await get("")).status, 429);
+});
+
+test("during a rolling upgrade, a snapshot, its watch, a history and a rollback use an upgraded datacenter", async (t) => {
+  const { cluster, servers, store, listed } = await stage(t);
+  const older = await virtualServer(t, { replica: cluster.replica(1), store }, (app) =>
+    app.addHook("onRequest", async ({ url }, reply) => {
+      if (url.includes("snapshot=")) parseQuery(url, ["prefix", "limit"]);
+      if (url.startsWith("/v1/history")) await reply.code(404).send({ error: { code: "notFound", message: "no such route" } });
+    }),
+  );
+  const client = virtualClient(t, { endpoints: [older.url, servers[1].url] });
+  const { entries, position } = await client.snapshot({ prefix });
+  assert.deepEqual(entries, await listed());
+  await client.put("a/1", "new");
+  assert.equal((await client.watch({ prefix, after: position }).next()).value.data?.value, "new");
+  assert.equal((await client.history("a/1")).versions.length, 2);
+  await client.rollback("a/1", entries[0].version);
+  assert.equal((await client.get("a/1")).value, entries[0].value);
+  crash(servers[1]);
+  await assert.rejects(client.snapshot({ prefix }), { message: /too old for snapshots/ });
+});
+
+test("a snapshot and a cache have all of a move that their datacenter gets by a resync", async (t) => {
+  const cluster = await formed(t, { datacenters: 4, voters: 3, limits: { leftBehindMs: 1_500 } });
+  const { replica, store } = cluster.process(3);
+  const between = [];
+  const { url } = await virtualServer(t, { replica, store, limits: cluster.limits }, (app) =>
+    app.addHook("onRequest", async (request) => void (request.url.includes("cursor=") && (await between.shift()?.()))),
+  );
+  const client = virtualClient(t, { endpoints: [url] });
+  for (const key of ["a/1", "a/2", "a/3"]) await client.put(key, "x".repeat(4_000));
+  const seen = new Set();
+  let cache = null;
+  cache = await client.cache(prefix, { change: () => cache && seen.add(keysOf({ entries: [...cache.entries()] }).join()) });
+  const before = await store.lastChange();
+  cluster.limits.pageBytesMax = 10_000;
+  between.push(async () => {
+    cluster.isolate(3);
+    await cluster.replica(1).propose({ commands: [remove("a/1"), set("a/9", "moved")], idempotencyKey: null, timeoutMs: 5_000 });
+    await virtualClock.sleep(3_000);
+    await cluster.join(4);
+    await cluster.replica(1).changeVoters([1, 3, 4], { timeoutMs: 15_000 });
+    await until("4 votes", () => cluster.replica(4).report().problems.length === 0);
+    for (const datacenter of [1, 2]) await cluster.process(datacenter).stop();
+    cluster.heal();
+    await until("3 has resynced", () => replica.report().epoch === 3, 30_000);
+  });
+  assert.equal(keysOf(await client.snapshot({ prefix, timeoutMs: 60_000 })).join(), "a/2,a/3,a/9");
+  assert.ok((await store.changes(before, 1)) === null, "the resync has left its mark");
+  await until("the cache has the move", () => seen.size > 0, 30_000);
+  assert.deepEqual([...seen], ["a/2,a/3,a/9"]);
+  await client.put("a/1", "after its predecessors");
+  assert.equal(await cluster.read(4, "a/1"), "after its predecessors");
 });
