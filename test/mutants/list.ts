@@ -13,6 +13,7 @@ import { predecessors } from "./predecessors.ts";
 import { progress } from "./progress.ts";
 import { protocolRules } from "./protocol-rules.ts";
 import { shortCommits } from "./short-commits.ts";
+import { stack } from "./stack.ts";
 import { tombstones } from "./tombstones.ts";
 import { truncation } from "./truncation.ts";
 import { undelete } from "./undelete.ts";
@@ -37,4 +38,5 @@ export const mutants: readonly Mutant[] = [
   ...undelete,
   ...clientHedging,
   ...consul,
+  ...stack,
 ];

@@ -1,13 +1,16 @@
 /** One run of the whole-stack campaign: rounds of the mixed workload under faults, with restores between them. */
 import type { Client } from "../../../epoxy-client/src/client.ts";
 import type { Rng } from "../../../sim/random.ts";
+import { SMALL_PAGES_FOLDER } from "./clients.ts";
 import { type ConsulPlan, consulActors } from "./consul/actors.ts";
 import { prepareRestores } from "./consul/restores.ts";
 import { injectFaults, injectGatewayFaults } from "./faults.ts";
 import { injectOutage } from "./outage.ts";
 import type { Gateways, Stack } from "./stack.ts";
+import { audited } from "./workload/audited.ts";
 import { backups, checkRestored } from "./workload/backups.ts";
 import { boundedReads } from "./workload/bounded-reads.ts";
+import { deployments } from "./workload/deployments.ts";
 import { history } from "./workload/history.ts";
 import { createHoldings, type Holdings } from "./workload/holdings.ts";
 import { leases } from "./workload/leases.ts";
@@ -16,6 +19,9 @@ import { moves } from "./workload/moves.ts";
 import { outcomes } from "./workload/outcomes.ts";
 import { bulk, prefixes } from "./workload/prefixes.ts";
 import { queuers } from "./workload/semaphores.ts";
+import { caches, snapshots } from "./workload/snapshots.ts";
+import { createStates } from "./workload/states.ts";
+import { transfers } from "./workload/transfers.ts";
 import { undeletes } from "./workload/undeletes.ts";
 import { watchers } from "./workload/watchers.ts";
 import { type Actor, eventually, insist } from "./workload/work.ts";
@@ -44,6 +50,8 @@ type Round = Pick<Plan, "extraActors"> & {
   readonly standbys?: number;
   /** The factor by which the actors' pauses are longer. Default: 1. */
   readonly slowdown?: number;
+  /** The names of the actors that run. Default: all. */
+  readonly only?: readonly string[];
   /** The workload runs until this ends, or calls `stop`. */
   readonly during: (stop: () => void) => Promise<void>;
 };
@@ -115,8 +123,9 @@ export function connectAll(stack: Stack): Client[] {
 export async function runRound(
   stack: Stack,
   rng: Rng,
-  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, slowdown = 1, extraActors }: Round,
+  { prefix, clients, holdings, lock, keepBackup, during, standbys = 1, slowdown = 1, only, extraActors }: Round,
 ): Promise<void> {
+  const states = createStates(stack, `${prefix}${SMALL_PAGES_FOLDER}/`);
   const actors: Record<string, Actor> = {
     ...{ history, outcomes, prefixes, bulk, watchers, leases },
     ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
@@ -124,14 +133,20 @@ export async function runRound(
     ordered: queuers(holdings, `${lock}-ordered`, 1),
     semaphore: queuers(holdings, `${lock}-semaphore`, 2),
     broken: brokenLocks(holdings),
-    backups: backups(keepBackup),
+    backups: backups(keepBackup, states),
     boundedReads,
     moves,
     undeletes,
+    transfers: transfers(states),
+    snapshots: snapshots(states),
+    caches: caches(states),
+    deployments,
+    audited,
     ...extraActors,
   };
   const stop = new AbortController();
-  const running = Object.entries(actors).map(([name, actor]) => {
+  const chosen = Object.entries(actors).filter(([name]) => only?.includes(name) ?? true);
+  const running = chosen.map(([name, actor]) => {
     const own = rng.fork(name);
     const rest = async (msMax: number) => {
       await stack.runtime.sleep(slowdown * msMax * own.next(), [stop.signal]);

@@ -28,7 +28,7 @@ const values = readOptions(import.meta.url, {
 const [count, from] = [Number(values.seeds), Number(values.from)];
 const tally = createTally();
 const [stores, servers] = [storesOf(values.stores), serversOf(values.servers)];
-const cluster = values.processes ? await startTortureCluster(3, { stores, servers }) : null;
+const cluster = values.processes ? await startTortureCluster(3, { stores, servers, audited: true }) : null;
 const startMs = performance.now();
 let [runs, failed, isStopped] = [0, 0, false];
 for (const signal of ["SIGINT", "SIGTERM"] as const) {

@@ -7,7 +7,7 @@ import { runOnProcesses } from "./processes/run.ts";
 import { createTally } from "./tally.ts";
 
 test("the whole stack keeps its promises under faults and across a restore", { timeout: scaled(600_000) }, async (t) => {
-  const cluster = await startTortureCluster(3, { stores: ["redis", "postgres", "redis"] });
+  const cluster = await startTortureCluster(3, { stores: ["redis", "postgres", "redis"], audited: true });
   t.after(() => cluster.end());
   const tally = createTally();
   assert.deepEqual(

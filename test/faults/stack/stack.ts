@@ -43,6 +43,10 @@ export type Stack = {
   isPurgeHeldUp?(): boolean;
   /** A real client with all endpoints, which prefers the datacenter with this number. */
   connect(first: number): Client;
+  /** A client of only one server of the datacenter. `isSameProcess` is false once that server has stopped or restarted. */
+  connectToServer(datacenter: number): { readonly client: Client; isSameProcess(): boolean };
+  /** Null if the audit log is off. `take` returns what all processes have logged since its last call. The token is that of the clients. */
+  readonly audit: { readonly tokenName: string | null; take(): string } | null;
   /** Starts a gateway for each of these datacenters, which prefers it and fails over to the others. */
   startGateways(datacenters: readonly number[]): Promise<Gateways>;
   /** Writes the keys as `epoxy import` does. Resolves with whether all were acknowledged. */

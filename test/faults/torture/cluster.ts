@@ -21,6 +21,7 @@ export const parts: readonly Part[] = ["server", "worker", "redis"];
 export type Target = Part | { readonly server: number };
 /** What the datacenters of a signed cluster share. */
 export const peerSecret = "the secret of a cluster that is tortured";
+const AUDIT_FILE = "audit.log";
 
 export type TortureCluster = {
   readonly datacenters: readonly number[];
@@ -52,6 +53,8 @@ export type TortureCluster = {
   setClock(datacenter: number, clock: { readonly offsetMs: number; readonly rate: number } | null): void;
   /** Names of datacenters, one a line, whose processes start from a build that speaks a newer version of the wire as well. */
   readonly buildsFile: string;
+  /** The audit log that all its processes share, if it was started with `audited`. */
+  readonly auditFile: string;
   /** From now on the first datacenter starts without `--bootstrap`, as it does in production. */
   dropBootstrap(): void;
   /** Ends every fault: heals the links, and resumes or restarts all processes. */
@@ -78,6 +81,7 @@ export function serversOf(cluster: TortureCluster, which = cluster.datacenters):
 
 type Options = {
   readonly signed?: boolean;
+  readonly audited?: boolean;
   readonly servers?: number | undefined;
   /** The launcher of another build, from which some processes run (baseline.ts). */
   readonly baseline?: string | undefined;
@@ -98,6 +102,7 @@ export async function startTortureCluster(datacenters: number, options: Options 
   const buildsFile = join(failpoints, "builds");
   writeFileSync(buildsFile, "");
   process.env["EPOXY_TEST_BUILDS"] = buildsFile;
+  if (options.audited) process.env["EPOXY_AUDIT_LOG"] = join(failpoints, AUDIT_FILE);
   const preloads = [
     new URL("failpoints/hook.mjs", import.meta.url),
     new URL("failpoints/clock.mjs", import.meta.url),
@@ -205,6 +210,7 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
       else writeFileSync(file, JSON.stringify(clock));
     },
     buildsFile,
+    auditFile: join(failpoints, AUDIT_FILE),
     dropBootstrap: () => writeFileSync(join(failpoints, "no-bootstrap"), "yes"),
     heal,
     untilReady: (withinMs, which = datacenters) =>
@@ -226,7 +232,7 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
       await links.close();
       await stores.stop();
       // The next cluster's build must not inherit these.
-      for (const name of ["LD_PRELOAD", "NODE_OPTIONS"]) delete process.env[name];
+      for (const name of ["LD_PRELOAD", "NODE_OPTIONS", "EPOXY_AUDIT_LOG"]) delete process.env[name];
       rmSync(failpoints, { recursive: true, force: true });
       if (process.env["EPOXY_TEST_KEEP"] === undefined) rmSync(local.folder, { recursive: true, force: true });
       else console.log(`kept ${local.folder}`);

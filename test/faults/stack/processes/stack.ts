@@ -1,8 +1,10 @@
 /** Real processes as a `Stack`: servers, workers, Temporal, and Redis or PostgreSQL with the files of deploy/. */
 
+import { readFileSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { apiUrl } from "../../../../cli/dev/layout.ts";
+import { assembleWithTransport } from "../../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import type { Agent } from "../../../../epoxy-client/src/http.ts";
 import { systemRuntime } from "../../../../epoxy-client/src/runtime.ts";
@@ -56,6 +58,21 @@ export function createProcessStack(
     storage: createStorage(cluster),
     bulk: { valueBytes: 64 * 1024, keys: 24 },
     connect: (first) => connect(endpointsFrom(first), { runtime: systemRuntime, agent: withSlowConnects(createAgent(), connectsMs) }),
+    connectToServer(datacenter) {
+      const server = serverRng.between(0, serverUrls(datacenter).length - 1);
+      const pid = cluster.pid(datacenter, { server });
+      const ports = { runtime: systemRuntime, agent: createAgent() };
+      const { client } = assembleWithTransport({ endpoints: [serverUrls(datacenter)[server]] }, ports);
+      return { client, isSameProcess: () => pid !== null && cluster.pid(datacenter, { server }) === pid };
+    },
+    audit: {
+      tokenName: null,
+      take() {
+        const text = readFileSync(cluster.auditFile, "utf8");
+        truncateSync(cluster.auditFile);
+        return text;
+      },
+    },
     startGateways: (datacenters) => startGateways(cluster, datacenters.map(endpointsFrom), report),
     importKeys: importer(urls, join(cluster.folder, "import"), rng.fork("imports"), report),
     async pause(datacenter, ms) {

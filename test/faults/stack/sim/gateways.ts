@@ -4,23 +4,29 @@ import { buildGateway } from "../../../../consul/gateway.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import { pause, type World } from "../../../../sim/world.ts";
 import type { Gateways } from "../stack.ts";
+import type { Access } from "./access.ts";
 import { createAgent } from "./agent.ts";
 import { createRuntime } from "./runtime.ts";
 import { createLog, type Servers } from "./servers.ts";
 import { createConnection } from "./socket.ts";
 
 /** @param endpoints those of each gateway */
-export async function startGateways(world: World, servers: Servers, endpoints: readonly string[][]): Promise<Gateways> {
+export async function startGateways(world: World, servers: Servers, endpoints: readonly string[][], access?: Access): Promise<Gateways> {
   const rng = world.rng.fork("gateways");
-  const start = (gateway: number) => servers.inRealTime(() => startProcess(world, servers, endpoints[gateway], rng.fork(rng.id())));
+  const start = (gateway: number) => servers.inRealTime(() => startProcess(world, servers, endpoints[gateway], rng.fork(rng.id()), access));
   const hosts = endpoints.map((_, gateway) => `gateway-${gateway}`);
   const processes = await Promise.all(hosts.map((_, gateway) => start(gateway)));
+  const agent = createAgent(createRuntime(world, rng), {
+    setup: () => ({ ms: 1, dropsIdle: false }),
+    connect: (host) => processes[hosts.indexOf(host)].accept(),
+  });
+  const token = access && { "x-consul-token": access.tokenOf("consul-client") };
   return {
     urls: hosts.map((host) => `http://${host}`),
-    agent: createAgent(createRuntime(world, rng), {
-      setup: () => ({ ms: 1, dropsIdle: false }),
-      connect: (host) => processes[hosts.indexOf(host)].accept(),
-    }),
+    agent: {
+      ...agent,
+      dispatch: (request, progress) => agent.dispatch({ ...request, headers: { ...request.headers, ...token } }, progress),
+    },
     pause: (gateway, ms) => processes[gateway].pause(ms),
     async crash(gateway, ms) {
       processes[gateway].kill();
@@ -33,7 +39,7 @@ export async function startGateways(world: World, servers: Servers, endpoints: r
   };
 }
 
-async function startProcess(world: World, servers: Servers, endpoints: string[], rng: Rng) {
+async function startProcess(world: World, servers: Servers, endpoints: string[], rng: Rng, access?: Access) {
   const sockets = new Set<Duplex>();
   let [isAlive, pausedUntilMs] = [true, 0];
   const pausedMs = () => Math.max(0, pausedUntilMs - world.schedule.nowMs());
@@ -44,7 +50,13 @@ async function startProcess(world: World, servers: Servers, endpoints: string[],
   const runtime = createRuntime(world, rng, { pausedMs, isAlive: () => isAlive });
   const agent = createAgent(runtime, { setup: servers.setup, connect: (host) => (isAlive ? own(servers.connect(host, pausedMs)) : null) });
   const { app } = buildGateway(
-    { client: { endpoints }, log: createLog(world, "a gateway"), datacenter: "dc1", node: "sim" },
+    {
+      client: { endpoints, token: access?.tokenOf("gateway") },
+      auditLog: access?.auditLog,
+      log: createLog(world, "a gateway"),
+      datacenter: "dc1",
+      node: "sim",
+    },
     { agent, runtime },
   );
   await app.ready();

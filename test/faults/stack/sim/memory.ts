@@ -32,7 +32,7 @@ export async function runMemorySeed(seed: number, count: Tally["count"], { keeps
   try {
     await simulate(
       world,
-      { ...shape, isObserved: false, cacheEntriesMax: CACHE_ENTRIES, count: (what) => void counted.push(what) },
+      { ...shape, isObserved: false, isAudited: true, cacheEntriesMax: CACHE_ENTRIES, count: (what) => void counted.push(what) },
       async (stack) => {
         const clients = connectAll(stack);
         const extraActors = consulActors(await stack.startGateways([1, 2]), {});

@@ -33,6 +33,7 @@ export async function runStackSeed(seed: number, count: Tally["count"], { keepsL
     losses,
     isLossy: rng.chance(0.3),
     isObserved: true,
+    isAudited: world.rng.fork("audit").chance(0.5),
     purgesTombstones: world.rng.fork("purges").chance(0.25),
     count,
   };

@@ -6,12 +6,16 @@ import type { Cluster } from "../../../../sim/cluster.ts";
 import { type Process, pausedMs, running } from "../../../../sim/datacenter.ts";
 import { violate, type World } from "../../../../sim/world.ts";
 import { fakeDeps } from "../../../server/fake-replica.ts";
+import type { Access } from "./access.ts";
 import type { Listeners } from "./agent.ts";
 import { createConnection } from "./socket.ts";
 
 export type Servers = Pick<Listeners, "setup"> & {
-  /** @param latencyMs one way. By default, each datacenter has a random one. */
-  connect(host: string, clientPausedMs?: () => number, latencyMs?: number): Duplex | null;
+  /**
+   * @param latencyMs one way. By default, each datacenter has a random one
+   * @param only the server to connect to. By default, a random one of the datacenter
+   */
+  connect(host: string, clientPausedMs?: () => number, latencyMs?: number, only?: Process): Duplex | null;
   slowConnects(datacenter: number, connectMs: number | null): void;
   /** Whether a process has started or died since the last `update`, or a task waits for it. */
   isOutdated(): boolean;
@@ -23,7 +27,7 @@ export type Servers = Pick<Listeners, "setup"> & {
 };
 type Served = { readonly app: FastifyInstance; readonly sockets: Set<Duplex> };
 
-export function createServers(world: World, cluster: () => Cluster): Servers {
+export function createServers(world: World, cluster: () => Cluster, access?: Access): Servers {
   const rng = world.rng.fork("servers");
   const served = new Map<Process, Served>();
   const tasks: (() => Promise<void>)[] = [];
@@ -37,9 +41,10 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
       const connectMs = slow.get(numberOf(host)) ?? null;
       return { ms: connectMs ?? 2 * (oneWayMs[numberOf(host)] as number), dropsIdle: connectMs !== null };
     },
-    connect(host, clientPausedMs, latencyMs = oneWayMs[numberOf(host)] as number) {
+    connect(host, clientPausedMs, latencyMs = oneWayMs[numberOf(host)] as number, only = undefined) {
       const datacenter = cluster().datacenters[numberOf(host) - 1];
-      const processes = datacenter === undefined ? [] : running(datacenter).filter((process) => served.has(process));
+      const processes =
+        datacenter === undefined ? [] : running(datacenter).filter((process) => served.has(process) && process === (only ?? process));
       if (processes.length === 0) return null;
       const process = rng.pick(processes);
       const { app, sockets } = served.get(process) as Served;
@@ -61,7 +66,7 @@ export function createServers(world: World, cluster: () => Cluster): Servers {
         for (const socket of sockets) socket.destroy();
       }
       for (const process of cluster().datacenters.flatMap((datacenter) => datacenter.processes.filter(isNew)))
-        served.set(process, { app: await buildRoutes(world, process), sockets: new Set() });
+        served.set(process, { app: await buildRoutes(world, process, access), sockets: new Set() });
       for (const task of tasks.splice(0)) await task();
     },
     inRealTime: (task) => new Promise((resolve) => tasks.push(() => task().then(resolve))),
@@ -77,8 +82,8 @@ export function createLog(world: World, name: string): FastifyBaseLogger {
   return log;
 }
 
-async function buildRoutes(world: World, { name, datacenter, replica, store, clock }: Process): Promise<FastifyInstance> {
-  const usual = fakeDeps();
+async function buildRoutes(world: World, { name, datacenter, replica, store, clock }: Process, access?: Access): Promise<FastifyInstance> {
+  const usual = fakeDeps({ tokens: access?.tokens, auditLog: access?.auditLog });
   const log = createLog(world, name);
   const hosts = { names: [new URL(datacenter.apiUrl).host], takesOthers: false };
   const { limits, formats } = world;

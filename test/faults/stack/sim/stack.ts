@@ -1,5 +1,6 @@
 /** The simulator as a `Stack`: the real client, routes and replicas in virtual time. */
 
+import { assembleWithTransport } from "../../../../epoxy-client/src/assemble.ts";
 import { restoreKeys } from "../../../../proposals/backup/restore.ts";
 import { createMemoryDisk, openMemoryStore } from "../../../../proposals/store/memory.ts";
 import { fixedLimits } from "../../../../protocol/limits.ts";
@@ -14,6 +15,7 @@ import { pause, violate, type World } from "../../../../sim/world.ts";
 import { clientFactory } from "../clients.ts";
 import type { Stack } from "../stack.ts";
 import { attempt } from "../workload/work.ts";
+import { createAccess } from "./access.ts";
 import { createAgent } from "./agent.ts";
 import { startGateways } from "./gateways.ts";
 import { createRuntime } from "./runtime.ts";
@@ -29,6 +31,8 @@ export type Shape = Pick<ClusterOptions, "servers" | "encodes" | "cacheEntriesMa
     readonly isLossy: boolean;
     /** Whether the invariants of spec/INVARIANTS.md are checked at each write. Their ledger grows with the run. */
     readonly isObserved: boolean;
+    /** Whether the servers require named tokens, and write an audit log. */
+    readonly isAudited?: boolean;
   };
 export type SimStack = Stack & { readonly servers: Servers; cluster(): Cluster; form(): Promise<void> };
 
@@ -46,11 +50,13 @@ export function createSimStack(world: World, shape: Shape): SimStack {
   const observer = createObserver(world);
   const options = { ...shape, replicas: 3, worker: false, speedup: 1, bandwidths: [null] };
   let cluster = createCluster(world, { ...options, watch: shape.isObserved ? observer : unobserved });
-  const servers = createServers(world, () => cluster);
+  const access = shape.isAudited ? createAccess() : undefined;
+  const token = access?.tokenOf("client");
+  const servers = createServers(world, () => cluster, access);
   const datacenterAt = (datacenter: number) => cluster.datacenters[datacenter - 1] as SimDatacenter;
   const endpoints = Array.from({ length: shape.reconfigurations + shape.losses > 0 ? 5 : 3 }, (_, i) => `http://dc-${i + 1}.api`);
   const endpointsFrom = (first: number) => [...endpoints.slice(first - 1), ...endpoints.slice(0, first - 1)];
-  const connect = clientFactory(rng.fork("hedging"), shape.count);
+  const connect = clientFactory(rng.fork("hedging"), shape.count, token);
   const form = async () => {
     if (!(await cluster.form(JOIN_MS))) throw new Error("the cluster did not form");
     for (const driver of cluster.drivers) driver.stopped = true;
@@ -64,7 +70,14 @@ export function createSimStack(world: World, shape: Shape): SimStack {
         ({ datacenter: { number, lost }, replica }) => cluster.desired.wanted.has(number) && (lost || replica?.epoch === 0),
       ),
     connect: (first) => connect(endpointsFrom(first), { runtime, agent: createAgent(runtime, servers) }),
-    startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom)),
+    connectToServer(datacenter) {
+      const [server] = rng.shuffle(running(datacenterAt(datacenter)));
+      const agent = createAgent(runtime, { setup: servers.setup, connect: (host) => servers.connect(host, undefined, 1, server) });
+      const { client } = assembleWithTransport({ endpoints: [endpoints[datacenter - 1]], token }, { runtime, agent });
+      return { client, isSameProcess: () => server?.alive === true };
+    },
+    audit: access?.audit ?? null,
+    startGateways: (datacenters) => startGateways(world, servers, datacenters.map(endpointsFrom), access),
     async importKeys(client, entries) {
       const size = Math.max(1, Math.floor(world.limits.requestBytesMax / 2 / shape.bulk.valueBytes));
       const batches = Array.from({ length: Math.ceil(entries.length / size) }, (_, i) => entries.slice(i * size, (i + 1) * size));

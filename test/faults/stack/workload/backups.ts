@@ -3,13 +3,14 @@ import { fromWire } from "../../../../epoxy-client/src/bytes.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { createReader } from "../../../../server/backup/read.ts";
 import type { Stack } from "../stack.ts";
+import type { States } from "./states.ts";
 import { type Actor, attempt, insist, listing } from "./work.ts";
 
 /**
  * Writes two keys in one transaction, and takes backups. Each must be a consistent snapshot. Unless it is marked as stale, it must also
  * have every write that was acknowledged before it, at any datacenter.
  */
-export function backups(keep: (backup: Uint8Array) => void): Actor {
+export function backups(keep: (backup: Uint8Array) => void, states: States): Actor {
   return async (work) => {
     const { stack, prefix } = work;
     const client = work.client();
@@ -27,6 +28,7 @@ export function backups(keep: (backup: Uint8Array) => void): Actor {
       if (isStale) stack.count("stale backup");
       else if (missing.length > 0) stack.violation(`a backup that is not marked as stale lacks the acknowledged write of ${missing[0]}`);
       if (new Set(pair.map((key) => values.get(key))).size > 1) stack.violation("a backup has half of a transaction");
+      states.check("a backup", values);
       stack.count("backup");
       count++;
       keep(bytes);

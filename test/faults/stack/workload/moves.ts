@@ -6,7 +6,7 @@ import type { Client } from "../../../../epoxy-client/src/client.ts";
 import { applyMove, MoveConflict, previewMove } from "../../../../epoxy-client/src/move.ts";
 import { pageKeysMax } from "../../../../epoxy-client/src/move-pages.ts";
 import { isSkipped, type Move } from "../../../../epoxy-client/src/move-plan.ts";
-import { type Actor, attempt, type Listing, listing, shortTimeout, type Work } from "./work.ts";
+import { type Actor, attempt, insist, type Listing, shortTimeout, type Work } from "./work.ts";
 
 type Folder = {
   readonly prefix: string;
@@ -34,12 +34,12 @@ export const moves: Actor = async (work) => {
       if ((await attempt(work.client().propose(fill))).status !== "ok") continue;
       const folder: Folder = { prefix, names, items: new Map(names.map((name) => [name, "ok"])), moved: new Set(), isAtomic };
       folders.push(folder);
-      await Promise.all([moveFolder(work, folder), append(work, folder, 1), append(work, folder, 2)]);
+      await Promise.all([moveFolder(work, folder), append(work, folder, 1), append(work, folder, 2), readDuringMove(work, folder)]);
     }
   };
   await Promise.all([1, 2, 3].map(lane));
   return async (client) => {
-    for (const folder of folders) check(work, folder, await stableListing(work, client, folder.prefix));
+    for (const folder of folders) check(work, folder, await insist(work.stack, () => snapshotOf(client, folder)));
   };
 };
 
@@ -74,14 +74,17 @@ async function append(work: Work, { prefix, items }: Folder, writer: number): Pr
   }
 }
 
-/** A list is no snapshot, and a move with an unknown outcome may still be executed during one. Two equal lists are a snapshot. */
-async function stableListing({ stack }: Work, client: Client, prefix: string): Promise<Listing> {
-  for (let last = ""; ; ) {
-    const found = await listing(stack, client, prefix);
-    const text = JSON.stringify([...found]);
-    if (text === last) return found;
-    last = text;
-  }
+async function snapshotOf(client: Client, { prefix }: Folder): Promise<Listing> {
+  const { entries } = await client.snapshot({ prefix, read: "linearizable" });
+  return new Map(entries.map((entry) => [entry.key, entry]));
+}
+
+async function readDuringMove(work: Work, folder: Folder): Promise<void> {
+  // Outcomes that become known later say nothing about this snapshot.
+  const known = { ...folder, items: new Map(folder.items), moved: new Set(folder.moved) };
+  if (!work.rng.chance(0.5) || !(await work.rest(1_000))) return;
+  const read = await attempt(snapshotOf(work.client(), folder));
+  if (read.status === "ok") check(work, known, read.value);
 }
 
 function check({ stack }: Work, { prefix, names, items, moved, isAtomic }: Folder, stored: Listing): void {
@@ -89,7 +92,7 @@ function check({ stack }: Work, { prefix, names, items, moved, isAtomic }: Folde
   for (const [item, status] of items) {
     const times = found.filter((each) => each === item).length;
     if (times > (status === "fail" ? 0 : 1) || (times === 0 && status === "ok"))
-      stack.violation(`the write of ${item} below ${prefix} ended with ${status}, and is there ${times} times after a move`);
+      stack.violation(`the write of ${item} below ${prefix} ended with ${status}, and is there ${times} times in a snapshot`);
   }
   const arrived = names.filter((name) => stored.get(`${prefix}to/${name}`)?.value.split(" ")[0] === name);
   for (const name of moved)

@@ -1,0 +1,48 @@
+/** A few actors of the whole-stack campaign at a higher rate, under the faults that expose their bugs. The mutants show that they do. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tune } from "../../sim/tuning.ts";
+import { createWorld, pause } from "../../sim/world.ts";
+import { connectAll, runRound } from "../faults/stack/campaign.ts";
+import { simulate } from "../faults/stack/sim/run.ts";
+import { createTally } from "../faults/stack/tally.ts";
+
+/** Slow stores let writes overtake a scan, and short cuts lose single Commits. */
+async function run(t, only: readonly string[], ms: number, expected: readonly string[], { limits = {}, storeMs = 30 } = {}): Promise<void> {
+  const [world, tally] = [createWorld("readers"), createTally()];
+  t.after(tune(world, { rng: null, keepsStacks: true }));
+  const shape = { servers: 1, reconfigurations: 0, losses: 0, isAudited: true, count: tally.count };
+  await simulate(world, shape, async (stack) => {
+    Object.assign(world.limits, limits);
+    const during = async () => {
+      for (const datacenter of [1, 2, 3]) void stack.slowStore(datacenter, ms, storeMs);
+      for (const endMs = world.schedule.nowMs() + ms; world.schedule.nowMs() < endMs; await pause(world, 100))
+        await stack.cutLinks([world.rng.shuffle([1, 2, 3]).slice(0, 2)], 100);
+    };
+    await runRound(stack, world.rng.fork("round"), {
+      prefix: "",
+      clients: connectAll(stack),
+      keepBackup() {},
+      during,
+      slowdown: 0.05,
+      only,
+    });
+  });
+  assert.equal(world.violation, null);
+  for (const what of expected) assert.ok(tally.of(what) > 0, `no ${what}:\n${tally.describe()}`);
+}
+
+test("snapshots, watches, caches and backups have whole transactions, and consecutive writes in order", (t) =>
+  run(t, ["transfers", "snapshots", "caches", "backups"], 25_000, [
+    ...["a snapshot", "a watch after a snapshot", "a cache", "a backup"].map((reader) => `state checked: ${reader}`),
+    ...["transfer: ok", "move of a key: ok", "consecutive write", "snapshot: later page"],
+  ]));
+
+test("readers keep the order of writes that follow each other closely", (t) =>
+  run(t, ["transfers", "snapshots", "caches"], 8_000, ["consecutive write"], { storeMs: 0 }));
+
+test("a backup that reads one key at a time is consistent", (t) =>
+  run(t, ["transfers", "backups"], 10_000, ["state checked: a backup", "transfer: ok"], { limits: { pageBytesMax: 1 } }));
+
+test("imports prune, rollbacks restore, and writes are audited", (t) =>
+  run(t, ["deployments", "audited"], 6_000, ["pruning import: ok", "rollback: ok", "audit: write found"], { storeMs: 10 }));
