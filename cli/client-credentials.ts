@@ -50,7 +50,8 @@ function follow<T>(read: () => T): () => T {
 /** A file may be a server's, with several tokens. The first one is sent. @throws UsageError */
 export function tokenOf({ tokenFile }: CredentialOptions): string | null {
   const { env } = io();
-  if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null) return env["EPOXY_TOKEN"]?.trim() ?? null;
+  if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null)
+    return env["EPOXY_TOKEN"] === undefined ? null : parseTokenLine(env["EPOXY_TOKEN"]).token.trim();
   if (tokenFile === undefined) return parseTokenLine(secretOf("EPOXY_TOKEN", "all") ?? "").token.trim();
   try {
     return parseTokenLine(secretLinesOf(readSettingsFile(tokenFile))[0] ?? "").token.trim();

@@ -4,6 +4,7 @@ import { ConfigError, loadSettings, type Settings } from "../../server/settings/
 import type { Flags } from "../../server/settings/sources.ts";
 import { databaseOf, printableStoreUrl } from "../../server/settings/store.ts";
 import { tlsFaults } from "../../server/settings/tls.ts";
+import { auditLogFaults } from "../../server/telemetry/audit-log.ts";
 import { connectionSettings } from "../../server/temporal/connection.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";
@@ -43,6 +44,7 @@ export async function check(options: Flags & { readonly json?: boolean }): Promi
   };
   // A process starts despite these, so the exit code stays 0: unit files run this command before the start.
   for (const warning of new Set([...warnings, ...(await tlsFaults(plain))])) note(`epoxy: ${warning}`);
+  for (const fault of auditLogFaults(plain.auditLog)) note(`epoxy: ${fault}`);
   if (asJson === true) json(shown);
   else
     line(

@@ -13,6 +13,7 @@ import type { TokenPermissions } from "../access/tokens.ts";
 import type { AuditLog } from "../telemetry/audit-log.ts";
 import { routeOf } from "./errors.ts";
 import { type JsonBytes, keyToJson } from "./json.ts";
+import { inNamespace } from "./request-headers.ts";
 
 const FORWARDED_MAX = 8;
 const SAFE_METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
@@ -116,7 +117,7 @@ function beginEntry(audit: Audit, client: object, request: AuditedRequest, opera
         ...{ outcome: outcome ?? outcomeOf(status), status, error, target, members },
         instance: first === null ? undefined : instanceName(first),
         replayed: first !== instance || undefined,
-        idempotencyHash: idempotencyKey && hash("sha256", idempotencyKey).slice(0, 16),
+        idempotencyHash: idempotencyKey && hash("sha256", inNamespace(idempotencyKey, permissions ?? [])).slice(0, 16),
         prefix: prefix && printable(prefix),
         keys: keys.map((each) => ({ ...each, key: printable(each.key) })),
       });

@@ -1,4 +1,4 @@
-/** Validates the names and idempotency namespaces of tokens. No message quotes one, since it may be a misplaced token. */
+/** Validates the names and idempotency namespaces of tokens. No message quotes an invalid one, since it may be a misplaced token. */
 import { unwrapped } from "../../input/unwrapped.ts";
 import type { ApiToken } from "../access/tokens.ts";
 
@@ -31,8 +31,10 @@ export function resolveAttributes(entries: readonly ApiToken[], { problems, warn
     idempotencyNamespace: namespaces.get(secretOf(entry)),
   }));
   // These two catch a rotation in which the new token lacks the namespace of the old one.
-  if (changesNamespace(tokens, tokens))
-    problems.push(`tokens with the same name must have the same idempotencyNamespace, or ${RISK} after a rotation`);
+  const byName = new Map(tokens.map((each) => [each.name, each.idempotencyNamespace]));
+  const split = tokens.find(({ name, idempotencyNamespace }) => name !== undefined && byName.get(name) !== idempotencyNamespace)?.name;
+  if (split !== undefined && ATTRIBUTE.test(split) && !secrets.has(split))
+    problems.push(`the tokens named ${split} must have the same idempotencyNamespace, or ${RISK} after a rotation`);
   const isolated = new Set(tokens.filter((each) => each.idempotencyNamespace !== undefined).map(permissionOf));
   if (tokens.some((each) => (each.name ?? each.idempotencyNamespace) === undefined && isolated.has(permissionOf(each))))
     warnings.push(

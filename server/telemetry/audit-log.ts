@@ -1,6 +1,6 @@
 /** The destination of the audit log. It has no level and no buffer, so the line of an acknowledged write survives a crash of the process. */
-import { appendFileSync, writeSync } from "node:fs";
-import { isAbsolute } from "node:path";
+import { accessSync, appendFileSync, constants, statSync, writeSync } from "node:fs";
+import { dirname, isAbsolute } from "node:path";
 import type { Logger } from "pino";
 import { EpoxyError } from "../../protocol/errors.ts";
 
@@ -19,6 +19,19 @@ export function parseAuditLog(text: string | null, problems: string[]): string |
   if (!isAbsolute(text))
     problems.push(`audit-log must be off, stdout or the absolute path of a file: ${JSON.stringify(text.slice(0, 80))}`);
   return text;
+}
+
+/** For `epoxy config check`. It creates no file, and only warns, because it may run with other permissions than the server. */
+export function auditLogFaults(destination: string | null): string[] {
+  if (destination === null || destination === STDOUT) return [];
+  const fault = (code: unknown) => [`the audit log ${destination} cannot be written by this user (${code}), so a server would not start`];
+  try {
+    const found = statSync(destination, { throwIfNoEntry: false });
+    accessSync(found === undefined ? dirname(destination) : destination, constants.W_OK);
+    return found?.isDirectory() ? fault("EISDIR") : [];
+  } catch (error) {
+    return fault((error as NodeJS.ErrnoException).code);
+  }
 }
 
 /**

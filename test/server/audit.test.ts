@@ -1,6 +1,6 @@
 /** docs/operating/audit.md */
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, renameSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { live } from "../../server/access/live.ts";
@@ -8,6 +8,7 @@ import { Secret } from "../../server/access/secret.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import { openAuditLog } from "../../server/telemetry/audit-log.ts";
 import { createLogger } from "../../server/telemetry/log.ts";
+import { runCli } from "../cli/api-stub.ts";
 import { assertFields, recordAudit, recordRoutes } from "../support/audit.ts";
 import { configFolder } from "../support/certificates.ts";
 import { blocksOf } from "../support/doc-blocks.ts";
@@ -171,4 +172,22 @@ test("the page's example is written at any log level, after a rotation, and to t
   assert.equal((await put()).statusCode, 200);
   assert.equal(JSON.parse(logged[0]).audit.keys[0].version, 3);
   assert.throws(() => openAuditLog(file, log), /cannot be opened \(EISDIR\)/);
+});
+
+test("equal idempotency keys share a hash only within a namespace", async (t) => {
+  const { tokens, lineOf } = await audited(t);
+  tokens.set(TOKENS.map((each) => ({ ...each, idempotencyNamespace: each.name })));
+  const hashOf = async (name) => (await lineOf("PUT", "/v1/kv/app/k", "v", { ...as(name), "idempotency-key": "k" })).idempotencyHash;
+  assert.equal(await hashOf("app"), await hashOf("app"));
+  assert.notEqual(await hashOf("app"), await hashOf("root"));
+});
+
+test("config check warns of a file that cannot be opened, and creates none", async (t) => {
+  const { folder } = configFolder(t, {}, {});
+  const warns = async (name) =>
+    /audit log .* cannot be written/.test((await runCli(["config", "check", "--audit-log", join(folder, name)])).stderr);
+  assert.deepEqual(
+    [await warns("missing/a.log"), await warns("."), await warns("a.log"), existsSync(join(folder, "a.log"))],
+    [true, true, false, false],
+  );
 });

@@ -52,7 +52,7 @@ test("wrong attributes are refused without quoting a token", () => {
     [/1 to 63/, `${A} name=`],
     [/is itself a token/, `${A} name=${A}`],
     [/differs between its entries/, `${A} idempotencyNamespace=a`, `${A} idempotencyNamespace=b`],
-    [/same name must have the same/, `${A} name=a idempotencyNamespace=a`, `${B} name=a`],
+    [/named a must have the same/, `${A} name=a idempotencyNamespace=a`, `${B} name=a`],
   ])
     assert.throws(
       () => load(lines),
