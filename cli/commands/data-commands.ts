@@ -1,5 +1,5 @@
 /** The commands about keys: their names, arguments and help. The code of each is in its own file, which is loaded when it runs. */
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { entryFormats } from "../../input/entry-formats.ts";
 import { collect, withClientOptions } from "../client-options.ts";
 import { WatchCommand } from "./watch-arguments.ts";
@@ -7,6 +7,11 @@ import { WatchCommand } from "./watch-arguments.ts";
 /** Adds `--base64` to a command with a key, because keys that are not text or have line ends cannot be typed. */
 function withKey(command: Command): Command {
   return withClientOptions(command).option("--base64", "the key is given in base64, as `epoxy list --base64` shows it");
+}
+
+function onePrefix(prefix: string, earlier: string | undefined): string {
+  if (earlier !== undefined) throw new InvalidArgumentError("The option is given twice: run one import for each prefix.");
+  return prefix;
 }
 
 /** The help of `--base64` for commands that take a prefix and show keys. */
@@ -260,7 +265,9 @@ function registerStreamCommands(program: Command): void {
       ]),
     )
     .addOption(
-      new Option("--only <prefix>", "verify a backup, and import its keys with this prefix").conflicts(["format", "allowIncomplete"]),
+      new Option("--only <prefix>", "verify a backup, and import its keys with this prefix")
+        .argParser(onePrefix)
+        .conflicts(["format", "allowIncomplete"]),
     )
     .option("--base64", "the prefixes are given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))

@@ -108,7 +108,8 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
   await printPlan(plan, source, batches.length <= 1 && !isStreamed, options);
   const isEmpty = source.values.size + source.leased.size === 0;
   if (isEmpty) note(`The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`);
-  return has("skip") || (strict && (has("keep") || isEmpty)) ? exit.conditionNotMet : exit.done;
+  const isUnmet = has("skip") || (strict && has("keep")) || (isEmpty && (strict || options.only !== undefined));
+  return isUnmet ? exit.conditionNotMet : exit.done;
 }
 
 async function writePlan(client: Client, plan: readonly Step[], batches: readonly Batch[], isJson: boolean): Promise<void> {

@@ -31,6 +31,8 @@ export async function readBackup({ name, read }: Source, only: Name, prefix: Nam
       throw new UsageError(`a key would have ${length} bytes, and a key has at most ${fixedLimits.keyBytesMax}: give a shorter --prefix`);
   if (keys.leased.size > 0)
     keys.warnings.push(`${keys.leased.size} keys with a lease or of the Consul gateway left out: their owners write them.`);
+  if (prefix !== "" && only.startsWith(prefix))
+    keys.warnings.push("The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.");
   warnOfJoinedNames(keys, prefix);
   return keys;
 }

@@ -34,7 +34,7 @@ type PlanOptions = {
   /** For the dry run of a streamed import, which treats locks as any other key. */
   readonly ignoresLocks?: boolean;
 };
-type Reader = Pick<Client, "get" | "list" | "listAll">;
+type Reader = Pick<Client, "get" | "list" | "listAll" | "raw">;
 
 /** The reads in flight. Each may return 1 MiB. */
 const READS_MAX = 128;
@@ -111,6 +111,6 @@ function refuseDoubledPrefix(steps: readonly Step[], { values }: KeySet, prefix:
   const keepsKey = steps.some(({ name, value, version }) => value !== undefined && version !== null && !name.startsWith(prefix + prefix));
   if (movesKey && !keepsKey)
     throw new UsageError(
-      "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys",
+      "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys, as docs/cli.md shows under Pruning",
     );
 }

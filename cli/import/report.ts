@@ -42,7 +42,12 @@ export async function printPlan(plan: readonly Step[], source: KeySet, atomic: b
   } else if (format.json) json(summary);
   else {
     for (const step of changes) await printStep(step, format);
-    const rest = `${format.prune ? `, ${deleted} deleted` : ""}${kept > 0 ? `, ${kept} were there already` : ""}`;
+    const same = kept - different.count;
+    const rest = [
+      format.prune ? `, ${deleted} deleted` : "",
+      same > 0 ? `, ${same} were there already` : "",
+      different.count > 0 ? `, ${different.count} different but kept` : "",
+    ].join("");
     line(`${written} keys ${format.dryRun ? "would be " : ""}written${rest}`);
   }
   noteKeys(different, "exist with another value or with a TTL, and are kept. To replace them, use --overwrite", format);

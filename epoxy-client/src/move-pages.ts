@@ -8,6 +8,7 @@ import { clusterIdOf } from "./cluster-id.ts";
 import { NothingHappened } from "./errors.ts";
 import { keyBytesMax } from "./lock-keys.ts";
 import { isSkipped, type Move, type Pair, planStep, type Step, txnOf } from "./move-plan.ts";
+import { jsonWith } from "./outcome.ts";
 import type { KeyResponse } from "./types.ts";
 
 export type Mover = {
@@ -15,7 +16,7 @@ export type Mover = {
   readonly move: Move;
   readonly signal?: AbortSignal | undefined;
 };
-type Reader = Pick<Mover, "signal"> & { readonly client: Pick<Client, "get" | "listAll">; readonly move: Pick<Move, "isPrefix"> };
+type Reader = Pick<Mover, "signal"> & { readonly client: Pick<Client, "get" | "listAll" | "raw">; readonly move: Pick<Move, "isPrefix"> };
 /** `isWhole`: the source has no other page. */
 export type Page = { readonly pairs: readonly Pair[]; readonly isWhole: boolean };
 
@@ -93,9 +94,10 @@ function createLeaseCheck({ client, signal }: Mover): (step: Step) => Promise<bo
 export async function consulLocksOf(reader: Reader, names: readonly WireBytes[]): Promise<(key: WireBytes) => boolean> {
   const records = fromWire(`${CONSUL_PREFIX}locks/`);
   const locked = new Set<string>();
+  const permitted = await permittedPrefixes(reader);
   for (const name of names) {
     const record = concat([records, fromWire(name)]);
-    if (record.length > keyBytesMax) continue;
+    if (record.length > keyBytesMax || !permitted.some((prefix) => fromWire(prefix).every((byte, at) => byte === record[at]))) continue;
     try {
       for await (const { key } of entriesAt(reader, toWire(record))) locked.add(hexOf(fromWire(key).subarray(records.length)));
     } catch (error) {
@@ -103,6 +105,17 @@ export async function consulLocksOf(reader: Reader, names: readonly WireBytes[])
     }
   }
   return (key) => locked.size > 0 && locked.has(hexOf(fromWire(key)));
+}
+
+/** A read beyond the token's prefixes would be a denial in the audit log. If the server does not name them, every read is tried. */
+async function permittedPrefixes({ client, signal }: Reader): Promise<readonly WireBytes[]> {
+  try {
+    const session = jsonWith<{ permissions: { prefix: WireBytes }[] }>("permissions")(await client.raw("/console/session", { signal }));
+    return session?.permissions.map(({ prefix }) => prefix) ?? [""];
+  } catch (error) {
+    if (error instanceof NothingHappened) return [""];
+    throw error;
+  }
 }
 
 async function* entriesAt({ client, move, signal }: Reader, name: WireBytes): AsyncGenerator<KeyResponse> {

@@ -26,7 +26,7 @@ for (const format of [1, 2, 3])
     save({ gz: gzipSync(input) });
     await fill({ "é/kept": "new", "é/newer": "new" });
     assert.match((await run("import ./gz --only é/ --dry-run")).stdout, /keep é\/kept\n.*2 keys would be written/s);
-    assert.equal((await run("import - --only é/", { input })).stdout, "2 keys written, 1 were there already\n");
+    assert.equal((await run("import - --only é/", { input })).stdout, "2 keys written, 1 different but kept\n");
     const expected = { "é/a": { base64: "/w==" }, "é/revived": "2", "é/kept": "new", "é/newer": "new" };
     assert.deepEqual(await stored(), expected);
     assert.equal(JSON.parse((await run("import ./gz --only w6kv --base64 --overwrite --json")).stdout).written, 1);
@@ -63,7 +63,9 @@ test("a backup that is corrupt outside of the prefix is refused, and a stale one
     [whole, "--overwrite", 2, /--only PREFIX/],
     [whole, "--only=", 2, /--only is empty/],
     [whole, `--only a/ --prefix ${"p".repeat(1_022)}`, 2, /1025 bytes/],
-    [whole, "--only b/ --strict", 3, /no keys with the prefix/],
+    [whole, "--only z --only a/", 2, /given twice/],
+    [whole, "--only a/ --prefix a/ --dry-run", 0, /it is doubled/],
+    [whole, "--only b/", 3, /no keys with the prefix/],
     [released("stale-backup-39d1df9"), "--only early --dry-run", 0, /marked as stale/],
   ]) {
     save({ file });

@@ -10,6 +10,7 @@ import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { CONSUL_LOCK_FLAGS } from "../../input/entry-formats.ts";
 import { Secret } from "../../server/access/secret.ts";
+import { recordAudit } from "../support/audit.ts";
 import { fc } from "../support/fast-check.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { DAY_MS, importStage } from "./import-stage.ts";
@@ -230,6 +231,15 @@ test("the diff of a value with Consul's flags shows its lines, and the loss of t
     base64: Buffer.from(encodeConsulValue({ value: Buffer.from("a\n"), flags: 42n, lockIndex: 0, session: null })).toString("base64"),
   };
   assert.deepEqual(diffOf(flagged, "b\n"), ["\\ Consul flags: 42 before, 0 after", "@@ -1,1 +1,1 @@", "-a", "+b"]);
+});
+
+test("commands within the prefix of a named token cause no denial", async (t) => {
+  const { auditLog, take } = recordAudit();
+  const { run, save } = await importStage(t, { auditLog, tokens: [{ scope: "write", token: new Secret("secret-app"), prefix: "app/" }] });
+  save({ "c/a": "1" });
+  for (const words of [`import ./c ${PRUNE}`, "mv app/a app/b", "rollback app/a --to 1", "export app/"])
+    assert.equal((await run(words, { env: { EPOXY_TOKEN: "secret-app name=deploy" } })).code, 0, words);
+  assert.deepEqual(new Set(take().map(({ outcome }) => outcome)), new Set(["ok"]));
 });
 
 test("applying a diff to the previous value gives the new one", () => {
