@@ -15,15 +15,20 @@ function replicaFor(scene: Scene, region: SimDatacenter, n: number): Replica | u
   return servers[n % servers.length]?.replica;
 }
 
-/** A write that a server refuses during its backoff goes to the next one, as with the client library. */
-export function write(scene: Scene, region: SimDatacenter, n: number, key: string, bytes = 8): Promise<ProposeResult> | undefined {
-  const input = { ...REQUEST, commands: [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] } as const;
+/** A request that a server refuses during its backoff goes to the next one, as with the client library. */
+function send<T>(scene: Scene, region: SimDatacenter, n: number, request: (replica: Replica) => Promise<T>): Promise<T> | undefined {
   const replica = replicaFor(scene, region, n);
-  return replica?.propose(input).catch((error) => {
+  if (replica === undefined) return undefined;
+  return request(replica).catch((error) => {
     const next = replicaFor(scene, region, n + 1);
     if (error.code !== "notReady" || !replica.isBackingOff() || next === undefined) throw error;
-    return next.propose(input);
+    return request(next);
   });
+}
+
+export function write(scene: Scene, region: SimDatacenter, n: number, key: string, bytes = 8): Promise<ProposeResult> | undefined {
+  const commands = [{ kind: "set", key: key as Key, value: new Uint8Array(bytes) }] as const;
+  return send(scene, region, n, (replica) => replica.propose({ ...REQUEST, commands }));
 }
 
 export function startSharedWrites(scene: Scene): void {
@@ -34,14 +39,15 @@ export async function startLoad(scene: Scene): Promise<void> {
   const { bad, healthy, arrive, measure } = scene;
   const watchers = healthy.map((region) => ({ region, untilSeen: watchChanges(region) }));
   const startAt = async (region: SimDatacenter) => {
-    const replica = (n: number) => replicaFor(scene, region, n) as Replica;
-    const read = (n: number) => replica(n).read(SHARED_KEY, "linearizable", TIMEOUT_MS);
-    const { lease } = await replica(0).grantLease({ ...REQUEST, ttlMs: 15_000 });
-    arrive("read", region, 5, read);
-    arrive("list", region, 2, (n) => replica(n).list(LIST));
-    arrive("bounded", region, 5, async (n) => (await replica(n).readIfFresh(SHARED_KEY, 1_000, TIMEOUT_MS)) ?? read(n));
+    const start = (column: string, perSecond: number, request: (replica: Replica) => Promise<unknown>) =>
+      arrive(column, region, perSecond, (n) => send(scene, region, n, request));
+    const read = (replica: Replica) => replica.read(SHARED_KEY, "linearizable", TIMEOUT_MS);
+    const { lease } = await running(region)[0].replica.grantLease({ ...REQUEST, ttlMs: 15_000 });
+    start("read", 5, read);
+    start("list", 2, (replica) => replica.list(LIST));
+    start("bounded", 5, async (replica) => (await replica.readIfFresh(SHARED_KEY, 1_000, TIMEOUT_MS)) ?? read(replica));
     arrive("other", region, 2, (n) => write(scene, region, n, "other"));
-    arrive("renew", region, 2, (n) => replica(n).renewLease({ lease, timeoutMs: TIMEOUT_MS }));
+    start("renew", 2, (replica) => replica.renewLease({ lease, timeoutMs: TIMEOUT_MS }));
     arrive("fresh", region, 3, (n) =>
       write(scene, region, n, `fresh/${region.number}/${n}`)?.then(({ instance }) => {
         for (const watcher of watchers) if (watcher.region !== region) measure("watch", watcher.region, watcher.untilSeen(instance));
