@@ -11,7 +11,7 @@ import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
 import { quorumReachable } from "../core/reachable.ts";
 import { StoreInDoubt } from "../ports.ts";
-import { whyNotServing } from "../sync/catch-up.ts";
+import { BACKING_OFF, whyNotServing } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
 import type { ReadIndexBatcher } from "./batch.ts";
 import { executedPrefix, waitExecuted } from "./executed.ts";
@@ -171,13 +171,15 @@ function assertQuorum(ctx: Context): void {
   throw new EpoxyError("noQuorum", "too few datacenters can be reached for a linearizable read; local reads still work");
 }
 
-/** The result of the read, or null at the deadline. @throws EpoxyError noQuorum as soon as no quorum can be reached any more */
+/** The result of the read, or null at the deadline. @throws EpoxyError noQuorum as soon as no quorum can be reached any more, notReady */
 async function whileQuorum<T>(ctx: Context, deadlineMs: number, reading: Promise<T>): Promise<T | null> {
   do {
     const left = Math.max(0, deadlineMs - ctx.clock.monotonicMs());
     // Called also when no time is left: it handles a rejection of `reading`, which would otherwise end the process.
     const state = await within(ctx.clock, Math.min(left, ctx.limits.syncEveryMs), reading);
     if (state !== null) return state;
+    // During a backoff, this server's own read index may never succeed.
+    if (ctx.isBackingOff()) throw new EpoxyError("notReady", BACKING_OFF);
     assertQuorum(ctx);
   } while (ctx.clock.monotonicMs() < deadlineMs);
   return null;

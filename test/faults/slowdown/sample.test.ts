@@ -16,6 +16,7 @@ const SAMPLE: readonly Cell[] = [
   { ...USUAL, fault: "no-outbound", bad: "VA", seconds: 6 },
   { ...USUAL, fault: "flapping", bad: "CA", seconds: 4 },
   { ...USUAL, fault: "partition", servers: 2 },
+  { ...USUAL, fault: "stores-100", bad: "VA", servers: 2, seconds: 6 },
   { ...USUAL, fault: "none", regions: FIVE, seconds: 1 },
   { ...USUAL, fault: "crash", bad: "VA", regions: FIVE, seconds: 2 },
   { ...USUAL, fault: "freeze", throughClient: true },
