@@ -106,20 +106,18 @@ function apiTokens({ environment, file, secrets }: Input, { problems, warnings }
   const named = SCOPES.flatMap((scope) => {
     const name = `EPOXY_${scope.toUpperCase()}_TOKEN`;
     // The variable keeps its quotes, which a client may send.
-    return secrets
-      .all(name)
-      .map(({ value, source }) => ({
-        scope,
-        ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
-        prefix: "",
-        source,
-      }));
+    return secrets.all(name).map(({ value, source }) => ({
+      scope,
+      ...(source === name ? { token: environment[name] as string } : parseTokenLine(value)),
+      prefix: "",
+      source,
+    }));
   });
   const all = [...named, ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE }))];
   const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
-    const hint = source.endsWith("_FILE") && /\s.*=/.test(text) ? ", and only name=… and idempotencyNamespace=… may follow it" : "";
+    const hint = source.endsWith("_FILE") && /\s[^\s=]*=/.test(text) ? ", and only name=… and idempotencyNamespace=… may follow it" : "";
     if (!isWellFormedToken(text))
       problems.push(`${what} must have at least ${TOKEN_CHARACTERS_MIN} printable characters without spaces${hint}`);
     if (text.length > TOKEN_CHARACTERS_MAX) problems.push(`${what} has ${text.length} characters; at most ${TOKEN_CHARACTERS_MAX}`);
