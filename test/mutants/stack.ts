@@ -10,7 +10,7 @@ const WRITERS = "sim/stack-readers.slow: imports prune";
 export const stack: readonly Mutant[] = [
   mutant("campaign: a snapshot is not rolled forward", LIST, "id.startsWith(prefix) && isScanned(id, cursor)", "false", READERS),
   mutant("campaign: a snapshot keeps a moved key", "epoxy-client/src/snapshot.ts", "merged.delete(name)", "continue", READERS),
-  mutant("campaign: a snapshot has no barrier", LIST, 'input.read === "linearizable"', "false", READERS),
+  mutant("a snapshot has no barrier", LIST, 'input.read === "linearizable"', "false", "client/snapshot: a linearizable snapshot"),
   mutant("campaign: a snapshot's position is early", LIST, "writePosition(cursor.position)", "writePosition(cursor.position - 1)", READERS),
   mutant("campaign: a cache reports each event", "epoxy-client/src/cache.ts", "applied.push([now, known])", "notify(now, known)", READERS),
   mutant("campaign: a backup is not rolled forward", "proposals/backup/take.ts", "position !== newest;", "false;", BACKUPS),
