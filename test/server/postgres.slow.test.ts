@@ -241,7 +241,8 @@ test("without a connection for scans, a server warns, serves, and still finds an
   await asAdmin("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'epoxy'");
   const warning = /cannot check .*PostgreSQL has no free connection.*CONNECTION LIMIT of the role or database/;
   await eventually("it is ready, and warns", hangTimeoutMs, async () => warning.test(`${(await readiness()).warnings}`));
-  assert.match(server.log(), warning);
+  // The log comes through a pipe, which has no order with the response.
+  await eventually("it logs the warning", hangTimeoutMs, async () => warning.test(server.log()));
 
   t.after(() => alterSystem(postgres, "fsync", "on"));
   await alterSystem(postgres, "fsync", "off");
