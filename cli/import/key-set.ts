@@ -1,5 +1,5 @@
 /** The keys of an import's source, held in memory to be compared with the cluster. */
-import { type Bytes, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { type Bytes, lengthOf, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import { isLock } from "../../epoxy-client/src/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
 import { UsageError } from "../exit.ts";
@@ -54,10 +54,6 @@ export function checkLimits(what: "source" | "difference", keys: number, chars: 
   if (keys <= KEYS_MAX && chars <= CHARS_MAX) return;
   const limit = keys > KEYS_MAX ? `${KEYS_MAX} keys` : `${CHARS_MAX / 2 ** 20} MiB`;
   throw new UsageError(`the ${what} has more than ${limit}, the most that an import compares: import one subfolder at a time`);
-}
-
-export function lengthOf(bytes: WireBytes = ""): number {
-  return (typeof bytes === "string" ? bytes : bytes.base64).length;
 }
 
 export function binaryName(key: Bytes | WireBytes): Name {

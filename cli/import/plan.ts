@@ -1,5 +1,5 @@
 /** Compares the source of an import with the cluster, by linearizable reads. It writes nothing. */
-import { areSame, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
 import { isLock } from "../../epoxy-client/src/is-lock.ts";
@@ -10,7 +10,7 @@ import { createCopyFilter } from "../../input/consul-entries.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
-import { binaryName, checkLimits, type KeySet, keyNamed, lengthOf, type Name } from "./key-set.ts";
+import { binaryName, checkLimits, type KeySet, keyNamed, type Name } from "./key-set.ts";
 
 /** `keep`: it differs, but is not to be overwritten. `skip`: it differs, but may be a lock. `spare`: the source lacks it, but it stays. */
 export type Action = "create" | "update" | "delete" | "same" | "keep" | "skip" | "spare";

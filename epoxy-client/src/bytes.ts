@@ -120,3 +120,8 @@ export function queryOf(parameters: Readonly<Record<string, Bytes | WireBytes | 
     .flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${percentEncode(value, name)}`]))
     .join("&");
 }
+
+/** The number of characters, as an estimate of the memory that the bytes take. */
+export function lengthOf(bytes: WireBytes = ""): number {
+  return (typeof bytes === "string" ? bytes : bytes.base64).length;
+}

@@ -1,5 +1,5 @@
 /** Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's change stream. */
-import { fromWire, queryOf, toWire, type WireBytes } from "./bytes.ts";
+import { fromWire, lengthOf, queryOf, toWire, type WireBytes } from "./bytes.ts";
 import { type CallOptions, callNames, callOptionsOf } from "./commands.ts";
 import { NothingHappened, type RequestError } from "./errors.ts";
 import type { ListOptions } from "./lists.ts";
@@ -114,9 +114,7 @@ function sortKeyOf(key: WireBytes): string {
 }
 
 function sizeOf({ key, value }: KeyResponse): number {
-  return (
-    entryOverheadBytes + (typeof key === "string" ? key : key.base64).length + (typeof value === "string" ? value : value.base64).length
-  );
+  return entryOverheadBytes + lengthOf(key) + lengthOf(value);
 }
 
 function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): NothingHappened {

@@ -1,6 +1,6 @@
 /** The latest events of a watch, bounded in number and in size. */
 
-import { toWire } from "../../../epoxy-client/src/bytes.ts";
+import { lengthOf, toWire } from "../../../epoxy-client/src/bytes.ts";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { type ConsulHeader, consulValueOf, headerOf, isConsulRecord } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
@@ -61,7 +61,7 @@ function changeOf({ event: kind, data: { key, version, value, previous } }: Excl
 
 function charactersOf(row: Row): number {
   if (row.kind === "gap" || row.deleted === null) return 0;
-  return (typeof row.deleted === "string" ? row.deleted : row.deleted.base64).length;
+  return lengthOf(row.deleted);
 }
 
 function previewOf(stored: WireBytes | null): ValueStart | null {

@@ -1,5 +1,7 @@
 /** Keeps one page of a folder current, and loads it at most once a second however many keys are written. */
+
 import { useEffect, useRef, useState } from "preact/hooks";
+import { lengthOf } from "../../../epoxy-client/src/bytes.ts";
 import type { WatchEvent } from "../../../epoxy-client/src/client.ts";
 import type { KeysPage } from "../../../server/console/keys-page.ts";
 import { type Session, useSession } from "../../core/session.ts";
@@ -25,7 +27,7 @@ export function useFolder(place: Place): Loaded<KeysPage> & { readonly isPolling
   const state = useRef({ page: null as KeysPage | null, isStale: true, notBeforeMs: 0, events: 0, characters: 0 }).current;
   const watch = useWatch(isBusy ? null : { prefix: place.prefix }, (event: WatchEvent) => {
     const value = event.data?.value ?? "";
-    state.characters += (typeof value === "string" ? value : value.base64).length;
+    state.characters += lengthOf(value);
     if (++state.events > STREAM_MAX.events || state.characters > STREAM_MAX.characters) setBusy(true);
     state.isStale ||= state.page === null || affects(event, place, state.page);
   });
