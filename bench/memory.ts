@@ -8,8 +8,8 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startBenchCluster } from "../cli/bench/local-cluster.ts";
-import { createRequestKeys } from "../epoxy-client/src/request-keys.ts";
-import { systemRuntime } from "../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
+import { createRequestKeys } from "../epoxy-client/src/transport/request-keys.ts";
 import type { Transaction } from "../proposals/ports.ts";
 import type { DatabaseStore } from "../proposals/store/database.ts";
 import { inspectRedis } from "../proposals/store/redis/inspect.ts";

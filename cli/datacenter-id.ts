@@ -1,6 +1,6 @@
 /** Finds a datacenter by the name or id that a user gives. Digits are always an id, even if a datacenter has that name. */
 import type { Client } from "../epoxy-client/src/client.ts";
-import type { Member } from "../epoxy-client/src/types.ts";
+import type { Member } from "../epoxy-client/src/core/types.ts";
 import { stepsInProgress } from "../health/change-steps.ts";
 import { integer } from "./context.ts";
 import { UsageError } from "./exit.ts";

@@ -1,5 +1,5 @@
 /** Exit codes, errors and hints. Scripts rely on the numbers. */
-import { RequestError } from "../epoxy-client/src/errors.ts";
+import { RequestError } from "../epoxy-client/src/core/errors.ts";
 
 export const exit = { done: 0, error: 1, usage: 2, conditionNotMet: 3, unreachable: 4, outcomeUnknown: 5 } as const;
 export type ExitCode = (typeof exit)[keyof typeof exit];

@@ -1,8 +1,8 @@
 /** Queries the health of every datacenter once, for `status` and `doctor`. */
 import type { Client } from "../epoxy-client/src/client.ts";
-import { NothingHappened, RequestError } from "../epoxy-client/src/errors.ts";
-import { jsonWith, notEpoxyFailure } from "../epoxy-client/src/outcome.ts";
-import type { ClusterResponse, Member } from "../epoxy-client/src/types.ts";
+import { NothingHappened, RequestError } from "../epoxy-client/src/core/errors.ts";
+import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
+import { jsonWith, notEpoxyFailure } from "../epoxy-client/src/transport/outcome.ts";
 import {
   type Advisory,
   type Database,

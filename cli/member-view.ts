@@ -1,7 +1,7 @@
 /** Chooses the address whose view of the cluster a command shows. */
 import type { Client } from "../epoxy-client/src/client.ts";
-import { RequestError } from "../epoxy-client/src/errors.ts";
-import type { ClusterResponse } from "../epoxy-client/src/types.ts";
+import { RequestError } from "../epoxy-client/src/core/errors.ts";
+import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import type { Context } from "./context.ts";
 
 type View = { readonly client: Client; readonly cluster: ClusterResponse };

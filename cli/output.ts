@@ -1,7 +1,7 @@
 /** Prints tables for people, plain lines for pipes, and JSON for programs. */
 
 import { once } from "node:events";
-import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/bytes.ts";
+import { fromWire, textOf, toWire, type WireBytes } from "../epoxy-client/src/core/bytes.ts";
 import { consulValueOf, describeHeader } from "../input/consul-entries.ts";
 import { inJson } from "../input/json-lines.ts";
 import { type Io, io, type Output } from "./io.ts";

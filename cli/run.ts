@@ -1,7 +1,7 @@
 /** Runs one command line, and turns its error into a message and an exit code. */
 
 import { type Command, CommanderError } from "commander";
-import { RequestError } from "../epoxy-client/src/errors.ts";
+import { RequestError } from "../epoxy-client/src/core/errors.ts";
 import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
 import { translateForeignCommand } from "./foreign-commands.ts";
 import { io } from "./io.ts";

@@ -2,7 +2,7 @@
 import type { FastifyBaseLogger, FastifyInstance } from "fastify";
 import type { Registry } from "prom-client";
 import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
-import type { Ports } from "../epoxy-client/src/http.ts";
+import type { Ports } from "../epoxy-client/src/transport/http.ts";
 import type { Tls } from "../server/access/certificates.ts";
 import { type Live, live } from "../server/access/live.ts";
 import { createApp } from "../server/http/base-app.ts";

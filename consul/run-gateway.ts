@@ -1,7 +1,7 @@
 /** The process of `epoxy consul-gateway`. */
 import { once } from "node:events";
-import { systemRuntime } from "../epoxy-client/src/runtime.ts";
-import { createAgent } from "../epoxy-client/src/undici-agent.ts";
+import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
+import { createAgent } from "../epoxy-client/src/transport/undici-agent.ts";
 import { systemClock } from "../server/clock.ts";
 import { addConnectionClose, closeGracefully } from "../server/http/closing.ts";
 import { listen } from "../server/http/listen.ts";

@@ -2,7 +2,7 @@
  * The present step of each datacenter that the coordinator changes, from the `detail` of `/v1/cluster`: "tokyo: health check (…); berlin:
  * …".
  */
-import type { ClusterResponse } from "../epoxy-client/src/types.ts";
+import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 
 /** By name. Empty if no change is in progress, or if the coordinator does not respond or is still reading the cluster. */
 export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, string> {

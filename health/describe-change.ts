@@ -1,5 +1,5 @@
 /** Describes the membership change in progress, for `status`, `doctor`, `members` and the console. */
-import type { ClusterResponse } from "../epoxy-client/src/types.ts";
+import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import { stepsInProgress } from "./change-steps.ts";
 
 /** The coordinator's names for its stages (workflows/steps.ts), and their text for operators. Other stages are shown as they are. */

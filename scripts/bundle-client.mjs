@@ -4,7 +4,7 @@ import { copyFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const fetchAgent = fileURLToPath(new URL("../epoxy-client/src/fetch-agent.ts", import.meta.url));
+const fetchAgent = fileURLToPath(new URL("../epoxy-client/src/transport/fetch-agent.ts", import.meta.url));
 
 /** @type {import("esbuild").Plugin} */
 export const useFetch = {

@@ -6,7 +6,7 @@ import { clientOf, until } from "../../cli/dev/join.ts";
 import { apiUrl, type DatacenterPlace, peerUrl, redisUrl } from "../../cli/dev/layout.ts";
 import { lastCause } from "../../cli/dev/logs.ts";
 import type { Died } from "../../cli/dev/supervised.ts";
-import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { untilReady } from "../paired/ready.ts";
 import type { Scope } from "../paired/run.ts";
 import { describeRedis, signalAll } from "../stores/paused-cluster.ts";

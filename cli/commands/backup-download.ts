@@ -2,8 +2,8 @@
 
 import { Agent, type Dispatcher } from "undici";
 import { lookup } from "../../dns/lookup.ts";
-import { type Failure, NothingHappened } from "../../epoxy-client/src/errors.ts";
-import { parseFailure } from "../../epoxy-client/src/outcome.ts";
+import { type Failure, NothingHappened } from "../../epoxy-client/src/core/errors.ts";
+import { parseFailure } from "../../epoxy-client/src/transport/outcome.ts";
 import { staleByDefault } from "../../server/backup/mark-stale.ts";
 import type { Head } from "../../server/backup/write.ts";
 import type { ClientTls } from "../client-credentials.ts";

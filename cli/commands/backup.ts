@@ -1,7 +1,7 @@
 /** `epoxy backup FILE`: writes a replica's snapshot to FILE. It succeeds only if every byte was checked. */
 
 import type { Command } from "commander";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { clientOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";

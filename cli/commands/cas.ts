@@ -1,6 +1,6 @@
-import { toWire } from "../../epoxy-client/src/bytes.ts";
 import type { Bytes, Client } from "../../epoxy-client/src/client.ts";
-import type { Expect, ProposalResponse } from "../../epoxy-client/src/types.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import type { Expect, ProposalResponse } from "../../epoxy-client/src/core/types.ts";
 import { integer, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { note, quote, readInput } from "../output.ts";

@@ -1,5 +1,5 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
 import { printable } from "../import/diff.ts";

@@ -1,5 +1,5 @@
+import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/bulk/export.ts";
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
-import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/export.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";

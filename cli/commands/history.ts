@@ -1,8 +1,14 @@
 /** `epoxy history` and `epoxy rollback`. */
-import { fromWire } from "../../epoxy-client/src/bytes.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
-import { describeReach, type HistoryEntry, type HistoryOptions, type KeyHistory, readHistory } from "../../epoxy-client/src/history.ts";
-import { type RollbackResponse, rollBack } from "../../epoxy-client/src/rollback.ts";
+import { fromWire } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
+import {
+  describeReach,
+  type HistoryEntry,
+  type HistoryOptions,
+  type KeyHistory,
+  readHistory,
+} from "../../epoxy-client/src/history/history.ts";
+import { type RollbackResponse, rollBack } from "../../epoxy-client/src/history/rollback.ts";
 import { integer, keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { createJsonList } from "../json-list.ts";

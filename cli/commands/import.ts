@@ -2,10 +2,10 @@
 
 import { stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/bytes.ts";
+import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
 import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
-import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
+import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { EntryDecoder } from "../../input/entries.ts";
 import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";

@@ -1,7 +1,7 @@
 /** `epoxy init NAME=PEER_URL…`: forms a cluster from datacenters that wait with empty stores. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { FoundingMember, InitResponse } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { FoundingMember, InitResponse } from "../../epoxy-client/src/core/types.ts";
 import { type Context, withClient } from "../context.ts";
 import { CommandError, exit, messageOf, tlsHintOf, UsageError } from "../exit.ts";
 import { io } from "../io.ts";

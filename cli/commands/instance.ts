@@ -1,7 +1,7 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import { jsonWith } from "../../epoxy-client/src/outcome.ts";
-import type { InstanceResponse } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { InstanceResponse } from "../../epoxy-client/src/core/types.ts";
+import { jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
 import { type Context, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";
 import { exit, UsageError } from "../exit.ts";

@@ -1,7 +1,7 @@
-import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
 import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/types.ts";
+import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/core/types.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";

@@ -2,7 +2,7 @@
 import type { StdioOptions } from "node:child_process";
 import { constants, hostname } from "node:os";
 import { type Client, type LockHandle, type LossReason, NothingHappened, type RequestError } from "../../epoxy-client/src/client.ts";
-import { limitIn, limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/lock-keys.ts";
+import { limitIn, limitMax, markerOf, nameBytesMax, numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
 import { integer, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, messageOf, UsageError } from "../exit.ts";
 import { captureInheritedFiles } from "../inherited-files.ts";

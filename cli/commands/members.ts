@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { ChangeResponse, ClusterResponse, NewMember } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { ChangeResponse, ClusterResponse, NewMember } from "../../epoxy-client/src/core/types.ts";
 import { describeChange } from "../../health/describe-change.ts";
 import { type Context, checkUrl, defaultApi, withClient } from "../context.ts";
 import { datacenterId } from "../datacenter-id.ts";

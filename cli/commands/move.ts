@@ -1,8 +1,9 @@
 /** `epoxy cp` and `epoxy mv`. */
-import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
-import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/move-plan.ts";
-import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/move-warnings.ts";
+
+import { applyMove, isRefused, MoveConflict, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
+import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
+import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { InputError } from "../../input/input-error.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";

@@ -1,4 +1,4 @@
-import type { ProposalResponse, ResultJson, TxnJson } from "../../epoxy-client/src/types.ts";
+import type { ProposalResponse, ResultJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { type ExitCode, exit } from "../exit.ts";
 import { json, line, note, quote, show } from "../output.ts";
 

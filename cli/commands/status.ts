@@ -1,4 +1,4 @@
-import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { conditionOf } from "../../health/condition.ts";
 import { coordinatorName, describeChange } from "../../health/describe-change.ts";
 import { describeLag } from "../../health/lag.ts";

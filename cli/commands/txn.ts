@@ -1,4 +1,4 @@
-import type { TxnJson } from "../../epoxy-client/src/types.ts";
+import type { TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { decodeText } from "../../input/decode.ts";
 import { parseJson } from "../../input/json.ts";
 import { unknownName } from "../../input/nearest-name.ts";

@@ -15,8 +15,8 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, isAbsolute, join } from "node:path";
-import type { DeletedKey } from "../../epoxy-client/src/undelete.ts";
-import type { Spool } from "../../epoxy-client/src/undelete-all.ts";
+import type { DeletedKey } from "../../epoxy-client/src/bulk/undelete.ts";
+import type { Spool } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { InputError } from "../../input/input-error.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { CommandError } from "../exit.ts";

@@ -1,7 +1,8 @@
 /** `epoxy undelete` and `epoxy list --deleted`. */
-import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { type DeletedKey, type DeletedPage, findDeleted, obstacles, type Selection } from "../../epoxy-client/src/undelete.ts";
-import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/undelete-all.ts";
+
+import { type DeletedKey, type DeletedPage, findDeleted, obstacles, type Selection } from "../../epoxy-client/src/bulk/undelete.ts";
+import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";

@@ -1,8 +1,8 @@
 /** `epoxy watch … -- COMMAND`: runs a handler for each event. Keys and values reach it only in variables and on standard input. */
 import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
-import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
+import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import type { BatchEvent, ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
 import { inJson } from "../../input/json-lines.ts";
 import { refuseGarbled } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";

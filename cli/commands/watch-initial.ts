@@ -9,8 +9,8 @@ import {
   toWire,
   type WatchEvent,
 } from "../../epoxy-client/src/client.ts";
-import { backoffAfter, isOutage } from "../../epoxy-client/src/outages.ts";
-import { type Runtime, systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import { backoffAfter, isOutage } from "../../epoxy-client/src/locks/outages.ts";
 import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
 import type { HandlerEvent } from "./watch-handler.ts";

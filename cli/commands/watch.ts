@@ -1,5 +1,5 @@
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { ProgressEvent, WatchEvent } from "../../epoxy-client/src/core/types.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit, UsageError } from "../exit.ts";
 import { io } from "../io.ts";

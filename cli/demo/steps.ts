@@ -2,8 +2,8 @@
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ReadOptions } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { ClusterResponse, ProposalResponse } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { ClusterResponse, ProposalResponse } from "../../epoxy-client/src/core/types.ts";
 import { apiUrl, host, peerUrl } from "../dev/layout.ts";
 import { clusterName, namespace } from "../dev/processes.ts";
 import { launcher } from "../package-root.ts";

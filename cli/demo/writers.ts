@@ -1,6 +1,6 @@
 /** Writers that write all the time in the background of a step. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { clientOf, type Stage } from "./stage.ts";
 
 export type Written = { readonly acknowledged: number; readonly refused: number; readonly unknown: number; readonly longestGapMs: number };

@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, type ClientOptions, createClient } from "../../epoxy-client/src/client.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { CommandError } from "../exit.ts";
 import { caFile } from "./certificates.ts";
 import { apiUrl, type DatacenterPlace, peerUrl } from "./layout.ts";

@@ -1,6 +1,6 @@
 /** Adds, stops and starts datacenters of a running local cluster. These operations do not depend on how the request arrived. */
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import type { ClusterResponse } from "../../epoxy-client/src/types.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { UsageError } from "../exit.ts";
 import type { LocalCluster, Say } from "./cluster.ts";

@@ -1,5 +1,5 @@
 /** Describes a running local cluster, as `epoxy dev --json` prints it. Scripts rely on these fields. */
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { caFile } from "./certificates.ts";
 import type { Datacenter } from "./datacenter.ts";
 import { clientOf } from "./join.ts";

@@ -2,9 +2,10 @@
  * Writes the plan of an import. Each command is conditional on the version that was read, so it destroys no write, lock or lease that the
  * plan has not seen, however late it is executed.
  */
-import { fromWire, toShortWire } from "../../epoxy-client/src/bytes.ts";
+
 import type { Client } from "../../epoxy-client/src/client.ts";
-import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
+import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
+import type { SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit } from "../exit.ts";
 import { quote } from "../output.ts";

@@ -1,5 +1,5 @@
 /** Takes one prefix from a backup. The whole file is streamed and verified, and only that prefix is kept in memory. */
-import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { isConsulRecord } from "../../input/consul-entries.ts";
 import { InputError } from "../../input/input-error.ts";
 import { uncompressed } from "../../input/uncompressed.ts";

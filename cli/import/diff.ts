@@ -1,7 +1,7 @@
 /** The difference between two values, as the hunks of a unified diff without context lines. */
 import { type StructuredPatchHunk, structuredPatch } from "diff";
-import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
-import { flagsOf, withoutHeader } from "../../epoxy-client/src/consul-header.ts";
+import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { flagsOf, withoutHeader } from "../../epoxy-client/src/history/consul-header.ts";
 
 /** Bounds the quadratic search for common lines. With more changed lines, the whole value is one hunk. */
 const EDITS_MAX = 1_000;

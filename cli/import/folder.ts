@@ -1,7 +1,7 @@
 /** Reads a folder as one key for each file. Paths have one character for each byte, because a file's name need not be UTF-8. */
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { join, sep } from "node:path";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";

@@ -1,6 +1,6 @@
 /** The keys of an import's source, held in memory to be compared with the cluster. */
-import { type Bytes, lengthOf, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
-import { isLock } from "../../epoxy-client/src/is-lock.ts";
+import { type Bytes, lengthOf, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
 import { UsageError } from "../exit.ts";
 

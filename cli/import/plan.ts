@@ -1,11 +1,12 @@
 /** Compares the source of an import with the cluster, by linearizable reads. It writes nothing. */
-import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+
+import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
+import { consulLocksOf } from "../../epoxy-client/src/bulk/move-pages.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
-import { isLock } from "../../epoxy-client/src/is-lock.ts";
-import { consulLocksOf } from "../../epoxy-client/src/move-pages.ts";
-import { mayBeHeld } from "../../epoxy-client/src/ttl.ts";
-import type { KeyResponse } from "../../epoxy-client/src/types.ts";
+import { areSame, lengthOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
+import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
+import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { createCopyFilter } from "../../input/consul-entries.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { quote } from "../output.ts";

@@ -1,5 +1,5 @@
 /** Keeps the values that an import overwrites for `epoxy rollback`, even if their own writes have left the change stream. */
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { Context } from "../context.ts";
 import { note } from "../output.ts";
 import { keyNamed } from "./key-set.ts";

@@ -1,5 +1,5 @@
 /** Prints what an import has done, or in a dry run would do. */
-import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";
 import { diffOf, printable } from "./diff.ts";

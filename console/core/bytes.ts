@@ -1,5 +1,5 @@
 /** Keys and values are any bytes. The console keeps them as the API sends them, and converts them only for display and for URLs. */
-import { fromWire, textOf, toWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, textOf, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 
 /** Characters that would be invisible, or would reorder the text around them. */
 const HIDDEN = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\u200b\ufeff]/gu;

@@ -1,6 +1,6 @@
 /** Each view has a URL such as `#/key?key=app/port`. The route is in the fragment, so the console works below any path prefix. */
 import { useEffect, useState } from "preact/hooks";
-import { percentEncode, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { percentEncode, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { binaryOf, fromBinary } from "./bytes.ts";
 
 export type ScreenName = "overview" | "keys" | "key" | "changes" | "leases" | "datacenters" | "diagnostics";

@@ -1,9 +1,9 @@
 /** The client of this tab and the permissions of its token. The console calls only the server that it came from. */
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
-import { queryOf } from "../../epoxy-client/src/bytes.ts";
 import { type Client, createClient, type WireBytes } from "../../epoxy-client/src/client.ts";
-import { jsonOf } from "../../epoxy-client/src/outcome.ts";
+import { queryOf } from "../../epoxy-client/src/core/bytes.ts";
+import { jsonOf } from "../../epoxy-client/src/transport/outcome.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { startsWith } from "./bytes.ts";
 

@@ -1,7 +1,7 @@
 /** Opens the session, and shows the sign-in form until the server accepts it. */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { openSession, SessionContext, storedToken, storeToken } from "../core/session.ts";
 import { useLoad } from "../core/use-load.ts";
 import { ErrorNotice } from "../ui/notice.tsx";

@@ -1,6 +1,6 @@
 /** The banners above every screen. They appear only when something is wrong, or cannot be done here. */
 import type { JSX } from "preact";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { Assessment } from "../../health/assess.ts";
 import { describeChange } from "../../health/describe-change.ts";
 import { useCluster } from "../core/cluster.ts";

@@ -1,10 +1,10 @@
 /** Copies or moves a key or a prefix, as `epoxy cp` and `epoxy mv` do. It shows a preview before it changes anything. */
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { WireBytes } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/move.ts";
-import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/move-plan.ts";
-import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/move-warnings.ts";
+import { applyMove, isRefused, type MoveReport, previewMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
+import { type Move, type SkipReason, skipReasons } from "../../epoxy-client/src/bulk/move-plan.ts";
+import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import type { WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { binaryOf, hasHiddenCharacters, labelOf, lineOf } from "../core/bytes.ts";
 import { formatCount, plural } from "../core/format.ts";
 import { hrefOf } from "../core/router.ts";

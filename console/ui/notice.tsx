@@ -1,6 +1,6 @@
 import type { ComponentChildren, JSX } from "preact";
-import { otherClusterCode } from "../../epoxy-client/src/cluster-id.ts";
-import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
+import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
+import { otherClusterCode } from "../../epoxy-client/src/transport/cluster-id.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
 

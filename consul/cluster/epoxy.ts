@@ -1,11 +1,11 @@
 /** The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks. All of them retry and fail over. */
 import { assembleWithTransport, type ClientOptions, type Credential } from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { jsonBody, keyedCall } from "../../epoxy-client/src/commands.ts";
-import type { Ports } from "../../epoxy-client/src/http.ts";
-import { type Call, jsonWith } from "../../epoxy-client/src/outcome.ts";
-import type { Runtime } from "../../epoxy-client/src/runtime.ts";
-import { call, type Transport } from "../../epoxy-client/src/transport.ts";
+import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
+import { jsonBody, keyedCall } from "../../epoxy-client/src/kv/commands.ts";
+import type { Ports } from "../../epoxy-client/src/transport/http.ts";
+import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
+import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";

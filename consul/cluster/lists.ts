@@ -1,5 +1,5 @@
 /** Lists a prefix page by page, from servers of any version (spec/CONSUL.md step 7a). */
-import { queryOf, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { queryOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { createFolderSampler, type Folders } from "../../server/collect/folders.ts";
 import { addSummaries, EMPTY_SUMMARY, type Summary } from "../../server/collect/summary.ts";
 import { summaryOf } from "../rules/indexes.ts";

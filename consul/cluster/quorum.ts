@@ -1,9 +1,10 @@
 /** A failure detector: whether any endpoint reaches a quorum (spec/CONSUL.md step 10a). */
-import { jsonBody } from "../../epoxy-client/src/commands.ts";
-import { pinnedTo } from "../../epoxy-client/src/endpoints.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
-import { jsonWith, mostInformative } from "../../epoxy-client/src/outcome.ts";
-import { call, type Transport } from "../../epoxy-client/src/transport.ts";
+
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
+import { pinnedTo } from "../../epoxy-client/src/transport/endpoints.ts";
+import { jsonWith, mostInformative } from "../../epoxy-client/src/transport/outcome.ts";
+import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { Refusal } from "../rules/refusal.ts";
 

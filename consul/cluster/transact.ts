@@ -1,6 +1,6 @@
 /** Commits a plan as an optimistic transaction (spec/CONSUL.md steps 3 and 12a). */
-import { toShortWire } from "../../epoxy-client/src/bytes.ts";
-import type { Expect, ResultJson, SimpleCommandJson, TxnJson } from "../../epoxy-client/src/types.ts";
+import { toShortWire } from "../../epoxy-client/src/core/bytes.ts";
+import type { Expect, ResultJson, SimpleCommandJson, TxnJson } from "../../epoxy-client/src/core/types.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { keysOf, type Plan, planRelease, type View, type Write } from "../rules/plans.ts";

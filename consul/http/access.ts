@@ -1,6 +1,6 @@
 /** The gateway uses its own token at Epoxy, so it checks each caller's scopes and prefixes itself (spec/CONSUL.md step 14). */
-import { fromWire } from "../../epoxy-client/src/bytes.ts";
-import { RequestError } from "../../epoxy-client/src/errors.ts";
+import { fromWire } from "../../epoxy-client/src/core/bytes.ts";
+import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import { checkPermission, hasPermission, type Scope, TOKEN_CHARACTERS_MAX, type TokenPermissions } from "../../server/access/tokens.ts";
 import type { Changes } from "../cluster/changes.ts";
 import type { Epoxy } from "../cluster/epoxy.ts";

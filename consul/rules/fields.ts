@@ -1,6 +1,6 @@
 /** Parses the fields of requests as loosely as Consul does. Each function throws a `Refusal` for invalid input. */
 import { parse } from "lossless-json";
-import { isWellFormed } from "../../epoxy-client/src/bytes.ts";
+import { isWellFormed } from "../../epoxy-client/src/core/bytes.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
 import { KEY_BYTES_MAX } from "./limits.ts";
 import { quote, Refusal } from "./refusal.ts";

@@ -1,5 +1,5 @@
 /** The gateway's records below `.consul/`, and how a stored key appears to a Consul client (spec/CONSUL.md steps 1 and 2). */
-import { fromWire, type WireBytes } from "../../epoxy-client/src/bytes.ts";
+import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue } from "../../input/consul-value.ts";
 
 export const SESSIONS = `${CONSUL_PREFIX}sessions/`;

@@ -1,8 +1,6 @@
 /** The client's administrative calls: membership changes and single instances. */
-import { percentEncode } from "./bytes.ts";
-import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody } from "./commands.ts";
-import { checkOptions } from "./options.ts";
-import { type Call, type EndpointResponse, jsonWith } from "./outcome.ts";
+import { percentEncode } from "./core/bytes.ts";
+import { checkOptions } from "./core/options.ts";
 import type {
   ChangeResponse,
   ClusterResponse,
@@ -12,7 +10,9 @@ import type {
   NewMember,
   RejoinResponse,
   UpgradeResponse,
-} from "./types.ts";
+} from "./core/types.ts";
+import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody } from "./kv/commands.ts";
+import { type Call, type EndpointResponse, jsonWith } from "./transport/outcome.ts";
 
 /** Long, because the receiving datacenter contacts the others, and then a Temporal that may be down. */
 const changeMs = 30_000;

@@ -1,30 +1,30 @@
 /** A small typed client for the HTTP API of an Epoxy cluster. */
 import { assembleClient, type ClientOptions, type Credential, checkClientOptions } from "./assemble.ts";
-import { systemRuntime } from "./runtime.ts";
-import { createAgent } from "./undici-agent.ts";
+import { systemRuntime } from "./core/runtime.ts";
+import { createAgent } from "./transport/undici-agent.ts";
 
-export type { ElectOptions } from "./acquire.ts";
 export type { ClientOptions, Credential } from "./assemble.ts";
-export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./bytes.ts";
-export type { Cache, CacheOptions } from "./cache.ts";
-export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./commands.ts";
+export { type Bytes, fromWire, textOf, toWire, type WireBytes } from "./core/bytes.ts";
+export { NothingHappened, OutcomeUnknown, RequestError } from "./core/errors.ts";
+export type * from "./core/types.ts";
 export type * from "./deprecated-types.ts";
-export type { LockOptions } from "./elections.ts";
-export { NothingHappened, OutcomeUnknown, RequestError } from "./errors.ts";
-export type { HistoryEntry, HistoryOptions, KeyHistory } from "./history.ts";
-export type { Holding, LockHandle } from "./holdings.ts";
-export type { Condition, PutOptions, ReadOptions } from "./keys.ts";
-export type { Lease, LeaseHandle, LeaseOptions, LossReason, RevokeOptions } from "./leases.ts";
-export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./lists.ts";
-export { type LockKey, parseLockKey } from "./lock-keys.ts";
-export type { LockStatus } from "./lock-status.ts";
-export type { MaxAgeOption } from "./max-age.ts";
-export type { Reservation, ReserveOptions } from "./reservations.ts";
-export type { RollbackOptions, RollbackResponse } from "./rollback.ts";
-export type { Snapshot, SnapshotOptions } from "./snapshot.ts";
-export type * from "./types.ts";
-export type { Change, UpdateOptions, UpdateResponse } from "./update.ts";
-export type { WatchOptions } from "./watch.ts";
+export type { HistoryEntry, HistoryOptions, KeyHistory } from "./history/history.ts";
+export type { RollbackOptions, RollbackResponse } from "./history/rollback.ts";
+export type { CallOptions, CommandOptions, LeaseOption, Limits, WriteOptions } from "./kv/commands.ts";
+export type { Condition, PutOptions, ReadOptions } from "./kv/keys.ts";
+export type { Lease, LeaseHandle, LeaseOptions, LossReason, RevokeOptions } from "./kv/leases.ts";
+export type { CountOptions, DeletePrefixOptions, ListAllOptions, ListOptions, ListPage } from "./kv/lists.ts";
+export type { MaxAgeOption } from "./kv/max-age.ts";
+export type { Change, UpdateOptions, UpdateResponse } from "./kv/update.ts";
+export type { ElectOptions } from "./locks/acquire.ts";
+export type { LockOptions } from "./locks/elections.ts";
+export type { Holding, LockHandle } from "./locks/holdings.ts";
+export { type LockKey, parseLockKey } from "./locks/lock-keys.ts";
+export type { LockStatus } from "./locks/lock-status.ts";
+export type { Reservation, ReserveOptions } from "./locks/reservations.ts";
+export type { Cache, CacheOptions } from "./watch/cache.ts";
+export type { Snapshot, SnapshotOptions } from "./watch/snapshot.ts";
+export type { WatchOptions } from "./watch/watch.ts";
 
 /** What `createClient` returns. Later releases add methods, so a test double should pick those that it needs. */
 export type FullClient = ReturnType<typeof assembleClient>;

@@ -8,8 +8,8 @@ import type {
   ProposalResponse,
   UpgradeResponse,
   WriteResponse,
-} from "./types.ts";
-import type { UpdateResponse } from "./update.ts";
+} from "./core/types.ts";
+import type { UpdateResponse } from "./kv/update.ts";
 
 /** @deprecated Use `ProposalResponse`. */
 export type ProposalAnswer = ProposalResponse;

@@ -1,5 +1,5 @@
 /** The entry of the package `epoxy-client`. */
-import { setStrictMode } from "./strict-mode.ts";
+import { setStrictMode } from "./core/strict-mode.ts";
 
 export * from "./client.ts";
 

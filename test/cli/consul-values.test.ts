@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fenceOf } from "../../consul/rules/records.ts";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { steadyClient } from "../support/clients.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";

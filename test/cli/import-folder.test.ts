@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { diffOf } from "../../cli/import/diff.ts";
 import { createKeySet } from "../../cli/import/key-set.ts";
-import { OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
+import { OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { CONSUL_LOCK_FLAGS } from "../../input/entry-formats.ts";
 import { Secret } from "../../server/access/secret.ts";

@@ -1,7 +1,7 @@
 /** `epoxy import --if-absent` against real servers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { virtualCli } from "./virtual-cli.ts";
 

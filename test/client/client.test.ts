@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fromWire, percentEncode, toWire } from "../../epoxy-client/src/bytes.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
-import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/errors.ts";
-import { parseEvents } from "../../epoxy-client/src/events.ts";
-import { createReservations } from "../../epoxy-client/src/reservations.ts";
+import { fromWire, percentEncode, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
+import { createReservations } from "../../epoxy-client/src/locks/reservations.ts";
+import { parseEvents } from "../../epoxy-client/src/watch/events.ts";
 import { freeUrl, type Reply, type Seen, startStub } from "../cli/api-stub.ts";
 import { steadyClient, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

@@ -5,10 +5,10 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { parseEvents } from "../../epoxy-client/src/events.ts";
-import { createAgent } from "../../epoxy-client/src/fetch-agent.ts";
-import { exchange } from "../../epoxy-client/src/http.ts";
-import { systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import { createAgent } from "../../epoxy-client/src/transport/fetch-agent.ts";
+import { exchange } from "../../epoxy-client/src/transport/http.ts";
+import { parseEvents } from "../../epoxy-client/src/watch/events.ts";
 import { until } from "../support/wait.ts";
 
 async function serve(t: TestContext, response: RequestListener): Promise<string> {

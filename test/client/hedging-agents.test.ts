@@ -5,8 +5,8 @@ import { createServer } from "node:http";
 import { createServer as createTcpServer, type Server, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import { assembleClient } from "../../epoxy-client/src/assemble.ts";
-import { createAgent as createFetchAgent } from "../../epoxy-client/src/fetch-agent.ts";
-import { createAgent } from "../../epoxy-client/src/undici-agent.ts";
+import { createAgent as createFetchAgent } from "../../epoxy-client/src/transport/fetch-agent.ts";
+import { createAgent } from "../../epoxy-client/src/transport/undici-agent.ts";
 import { steadyRuntime } from "../support/clients.ts";
 import { until } from "../support/wait.ts";
 

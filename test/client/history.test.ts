@@ -1,9 +1,9 @@
 /** A key's history and its rollback, on real routes and replicas in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { readHistory } from "../../epoxy-client/src/history.ts";
-import { rollBack } from "../../epoxy-client/src/rollback.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { readHistory } from "../../epoxy-client/src/history/history.ts";
+import { rollBack } from "../../epoxy-client/src/history/rollback.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

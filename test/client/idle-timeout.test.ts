@@ -1,8 +1,8 @@
 /** A stream that is quiet: calm where its server is there, dead where it is not, or where it promised to say something. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { IdleTimeout, withIdleTimeout } from "../../epoxy-client/src/idle-timeout.ts";
-import { systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import { IdleTimeout, withIdleTimeout } from "../../epoxy-client/src/watch/idle-timeout.ts";
 
 type Server = { isThere: boolean; heartbeatMs: number };
 

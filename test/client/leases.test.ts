@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { Client, Lease } from "../../epoxy-client/src/client.ts";
-import { stopwatch } from "../../epoxy-client/src/elapsed.ts";
-import type { Agent } from "../../epoxy-client/src/http.ts";
+import { stopwatch } from "../../epoxy-client/src/core/elapsed.ts";
+import type { Agent } from "../../epoxy-client/src/transport/http.ts";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { until } from "../support/virtual-cluster.ts";

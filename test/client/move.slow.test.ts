@@ -1,9 +1,9 @@
 /** Copies and moves, on real routes and replicas in virtual time. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { applyMove, previewMove } from "../../epoxy-client/src/move.ts";
-import type { Move } from "../../epoxy-client/src/move-plan.ts";
+import { applyMove, previewMove } from "../../epoxy-client/src/bulk/move.ts";
+import type { Move } from "../../epoxy-client/src/bulk/move-plan.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { Secret } from "../../server/access/secret.ts";
 import { virtualClient } from "../support/clients.ts";

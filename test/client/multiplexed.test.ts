@@ -7,7 +7,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import type { FastifyReply } from "fastify";
 import { type Client, NothingHappened, RequestError } from "../../epoxy-client/src/client.ts";
-import type { Runtime } from "../../epoxy-client/src/runtime.ts";
+import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
 import type { ProposeInput } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { Secret } from "../../server/access/secret.ts";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { assembleClient } from "../../epoxy-client/src/assemble.ts";
-import type { Agent } from "../../epoxy-client/src/http.ts";
-import { createAgent } from "../../epoxy-client/src/undici-agent.ts";
+import type { Agent } from "../../epoxy-client/src/transport/http.ts";
+import { createAgent } from "../../epoxy-client/src/transport/undici-agent.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { fakeApp } from "../server/fake-replica.ts";
 import { steadyClient, steadyRuntime } from "../support/clients.ts";

@@ -1,8 +1,8 @@
 /** A request that was sent gets a grace period after its timeout, in which the server's own response to the timeout can arrive. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createPending, type NoResponse } from "../../epoxy-client/src/pending.ts";
-import { systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import { createPending, type NoResponse } from "../../epoxy-client/src/transport/pending.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 
 const runtime = { ...systemRuntime, nowMs: virtualClock.monotonicMs, after: virtualClock.after };

@@ -1,10 +1,10 @@
 /** The response to multiplexed requests may be cut into chunks at any byte. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Agent, Received } from "../../epoxy-client/src/http.ts";
-import { sendMultiplexed } from "../../epoxy-client/src/multiplexed.ts";
-import { createPending } from "../../epoxy-client/src/pending.ts";
-import { systemRuntime } from "../../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import type { Agent, Received } from "../../epoxy-client/src/transport/http.ts";
+import { sendMultiplexed } from "../../epoxy-client/src/transport/multiplexed.ts";
+import { createPending } from "../../epoxy-client/src/transport/pending.ts";
 
 const bodies = ["é€😀", "a\nb", ""];
 const lines = Buffer.from(bodies.map((body, request) => `${JSON.stringify({ request, status: 200, body })}\n`).join(""));

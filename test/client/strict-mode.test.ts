@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { createContext, runInContext } from "node:vm";
 import { createClient, fromWire, NothingHappened, OutcomeUnknown, toWire } from "../../epoxy-client/src/client.ts";
-import { setStrictMode } from "../../epoxy-client/src/strict-mode.ts";
+import { setStrictMode } from "../../epoxy-client/src/core/strict-mode.ts";
 import { startStub } from "../cli/api-stub.ts";
 import { steadyClient } from "../support/clients.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";

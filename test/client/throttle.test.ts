@@ -1,7 +1,7 @@
 /** How a client spares a server that refuses. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { createThrottle } from "../../epoxy-client/src/throttle.ts";
+import { createThrottle } from "../../epoxy-client/src/transport/throttle.ts";
 
 type Second = { answered: number; refused: number; heldBack: number };
 

@@ -1,8 +1,8 @@
 /** Finding and restoring deleted keys through the real routes (spec/KEYS.md, "Deleted values"). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { toWire } from "../../epoxy-client/src/bytes.ts";
-import { findDeleted, restore } from "../../epoxy-client/src/undelete.ts";
+import { findDeleted, restore } from "../../epoxy-client/src/bulk/undelete.ts";
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../input/consul-value.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { asEpoxyUser, redisPasswords } from "../../cli/dev/redis-files.ts";
 import { createClient } from "../../epoxy-client/src/client.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { cacheBin, onPath } from "../../scripts/tools.mjs";
 import { runCli } from "../cli/api-stub.ts";

@@ -1,8 +1,8 @@
 /** The console's edit of a key that a Consul session has locked. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { withHeader } from "../../epoxy-client/src/consul-header.ts";
-import { writeHeld } from "../../epoxy-client/src/write-held.ts";
+import { withHeader } from "../../epoxy-client/src/history/consul-header.ts";
+import { writeHeld } from "../../epoxy-client/src/history/write-held.ts";
 import { consulCluster, sleep } from "../consul/virtual-gateways.ts";
 
 test("CONSUL 12a: an edit keeps a live holder, and outlasts the reaper of one that has ended", async (t) => {

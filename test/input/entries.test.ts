@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
-import { numberedKey } from "../../epoxy-client/src/lock-keys.ts";
+import { numberedKey } from "../../epoxy-client/src/locks/lock-keys.ts";
 import { type DecodeOptions, EntryDecoder } from "../../input/entries.ts";
 import { type EntryBytes, isBase64 } from "../../input/entry-formats.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";

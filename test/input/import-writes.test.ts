@@ -1,8 +1,8 @@
 /** The batches of an import, and the keys that its file repeats. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fromWire, toShortWire } from "../../epoxy-client/src/bytes.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
+import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { type ImportCommand, writeEntries } from "../../input/import-writes.ts";
 import { RepeatedKeys } from "../../input/repeated-keys.ts";
 import { fixedLimits } from "../../protocol/limits.ts";

@@ -5,15 +5,21 @@ const inClient = (name: string, file: string, from: string, to: string, test: st
 
 /** spec/CLIENT.md. */
 export const clientHedging: readonly Mutant[] = [
-  inClient("a client hedges writes by default", "hedging", 'hedge === "write" || ', "", "by default"),
-  inClient("a client hedges before it knows its cluster", "hedging", "!cluster.isKnown()", "false", "only the requests"),
-  inClient("a client hedges without a budget", "hedging", "tokens >= 1", "true", "CLIENT 3"),
-  inClient("a client hedges to an endpoint that sheds load", "hedging", " && !hedging.isShedding(other)", "", "CLIENT 4"),
-  inClient("a refusal ends a call beside its hedge", "hedged-attempt", "running.length > 0", "false", "does not end"),
-  inClient("a call forgets the unknown outcome of its hedge", "transport", "unknown ??= hedgeError", "void 0", "does not end"),
-  inClient("a reused idempotency key decides no hedged call", "hedged-attempt", '"idempotencyKeyReused"', '""', "by consensus"),
-  inClient("a losing attempt keeps a shared connection open", "multiplexed", "queueMicrotask(abortIfUnused)", "void 0", "CLIENT 6"),
-  inClient("a hedged read moves the client", "hedged-attempt", 'kind === "write"', "true", "by default"),
-  inClient("local reads do not follow a hedged write", "hedged-attempt", 'kind === "write"', "false", "CLIENT 7 and 8"),
-  inClient("a watch stays behind when its lists move", "watch", "hasGap && ", "false && ", "miss no change"),
+  inClient("a client hedges writes by default", "transport/hedging", 'hedge === "write" || ', "", "by default"),
+  inClient("a client hedges before it knows its cluster", "transport/hedging", "!cluster.isKnown()", "false", "only the requests"),
+  inClient("a client hedges without a budget", "transport/hedging", "tokens >= 1", "true", "CLIENT 3"),
+  inClient("a client hedges to an endpoint that sheds load", "transport/hedging", " && !hedging.isShedding(other)", "", "CLIENT 4"),
+  inClient("a refusal ends a call beside its hedge", "transport/hedged-attempt", "running.length > 0", "false", "does not end"),
+  inClient("a call forgets the unknown outcome of its hedge", "transport/transport", "unknown ??= hedgeError", "void 0", "does not end"),
+  inClient("a reused idempotency key decides no hedged call", "transport/hedged-attempt", '"idempotencyKeyReused"', '""', "by consensus"),
+  inClient(
+    "a losing attempt keeps a shared connection open",
+    "transport/multiplexed",
+    "queueMicrotask(abortIfUnused)",
+    "void 0",
+    "CLIENT 6",
+  ),
+  inClient("a hedged read moves the client", "transport/hedged-attempt", 'kind === "write"', "true", "by default"),
+  inClient("local reads do not follow a hedged write", "transport/hedged-attempt", 'kind === "write"', "false", "CLIENT 7 and 8"),
+  inClient("a watch stays behind when its lists move", "watch/watch", "hasGap && ", "false && ", "miss no change"),
 ];

@@ -53,7 +53,7 @@ export const leases: readonly Mutant[] = [
   ),
   mutant(
     "the holder counts from the response, not from when it sent the request",
-    "epoxy-client/src/leases.ts",
+    "epoxy-client/src/kv/leases.ts",
     "passedMs = sentMs;",
     "passedMs = runtime.stopwatch();",
     "client/leases: a lease counts from when its request was sent",

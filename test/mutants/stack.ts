@@ -9,15 +9,27 @@ const WRITERS = "sim/stack-readers.slow: imports prune";
 /** Each mutant shows that one check of test/faults/stack can fail. */
 export const stack: readonly Mutant[] = [
   mutant("campaign: a snapshot is not rolled forward", LIST, "id.startsWith(prefix) && isScanned(id, cursor)", "false", READERS),
-  mutant("campaign: a snapshot keeps a moved key", "epoxy-client/src/snapshot.ts", "merged.delete(name)", "continue", READERS),
+  mutant("campaign: a snapshot keeps a moved key", "epoxy-client/src/watch/snapshot.ts", "merged.delete(name)", "continue", READERS),
   mutant("a snapshot has no barrier", LIST, 'input.read === "linearizable"', "false", "client/snapshot: a linearizable snapshot"),
   mutant("campaign: a snapshot's position is early", LIST, "writePosition(cursor.position)", "writePosition(cursor.position - 1)", READERS),
-  mutant("campaign: a cache reports each event", "epoxy-client/src/cache.ts", "applied.push([now, known])", "notify(now, known)", READERS),
+  mutant(
+    "campaign: a cache reports each event",
+    "epoxy-client/src/watch/cache.ts",
+    "applied.push([now, known])",
+    "notify(now, known)",
+    READERS,
+  ),
   mutant("campaign: a backup is not rolled forward", "proposals/backup/take.ts", "position !== newest;", "false;", BACKUPS),
   mutant("campaign: writes have no predecessors", "proposals/write/submit.ts", "{ id, payload, predecessors }", "{ id, payload }", ORDER),
   mutant("campaign: an import does not prune", "cli/import/apply.ts", 'action === "delete"', "false", WRITERS),
-  mutant("campaign: a history begins with its oldest version", "epoxy-client/src/history.ts", ".slice(0, limit)", ".toReversed()", WRITERS),
-  mutant("campaign: a rollback writes nothing", "epoxy-client/src/rollback.ts", "isSame ? current", "true ? current", WRITERS),
+  mutant(
+    "campaign: a history begins with its oldest version",
+    "epoxy-client/src/history/history.ts",
+    ".slice(0, limit)",
+    ".toReversed()",
+    WRITERS,
+  ),
+  mutant("campaign: a rollback writes nothing", "epoxy-client/src/history/rollback.ts", "isSame ? current", "true ? current", WRITERS),
   mutant(
     "campaign: multiplexed writes are not audited",
     "server/http/audit.ts",

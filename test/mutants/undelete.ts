@@ -4,7 +4,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 export const undelete: readonly Mutant[] = [
   mutant(
     "an undelete expects only that the key is absent",
-    "epoxy-client/src/undelete.ts",
+    "epoxy-client/src/bulk/undelete.ts",
     "expectVersion: version,",
     "expectOneOf: [null],",
     "client/undelete: replaces no newer write",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { get } from "node:http";
 import { test } from "node:test";
-import { parseEvents } from "../../epoxy-client/src/events.ts";
+import { parseEvents } from "../../epoxy-client/src/watch/events.ts";
 import { createRecentChanges } from "../../server/routes/watch/recent-changes.ts";
 import { consulCluster } from "../consul/virtual-gateways.ts";
 import { put } from "../proposals/store-harness.ts";

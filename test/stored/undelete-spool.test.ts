@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { openFileSpool } from "../../cli/commands/undelete-spool.ts";
 import { withIo } from "../../cli/io.ts";
-import { undeleteAll } from "../../epoxy-client/src/undelete-all.ts";
+import { undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 

@@ -2,10 +2,10 @@
 import type { TestContext } from "node:test";
 import { assembleClient, type ClientOptions, checkClientOptions } from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
-import type { Agent, Ports } from "../../epoxy-client/src/http.ts";
-import { type Runtime, systemRuntime } from "../../epoxy-client/src/runtime.ts";
-import { createAgent } from "../../epoxy-client/src/undici-agent.ts";
-import { type After, sleepBy } from "../../epoxy-client/src/waiting.ts";
+import { type Runtime, systemRuntime } from "../../epoxy-client/src/core/runtime.ts";
+import { type After, sleepBy } from "../../epoxy-client/src/core/waiting.ts";
+import type { Agent, Ports } from "../../epoxy-client/src/transport/http.ts";
+import { createAgent } from "../../epoxy-client/src/transport/undici-agent.ts";
 import { createRng } from "../../sim/random.ts";
 import { createAgent as createSimAgent } from "../faults/stack/sim/agent.ts";
 import { seed } from "./seed.ts";

@@ -66,7 +66,7 @@ test("the client's types of requests and responses agree with the document", asy
     ["client.ReadMode", 'ReadsRequest["read"]'],
   ];
   const lines = [
-    `import type * as client from ${JSON.stringify(join(repository, "epoxy-client/src/types.ts"))};`,
+    `import type * as client from ${JSON.stringify(join(repository, "epoxy-client/src/core/types.ts"))};`,
     COMPARISONS,
     ...Object.entries(schemas).map(([name, schema]) => `type ${name} = ${typeOf(schema)};`),
     ...comparisons.map(([from, to], i) => `type Comparison${i} = Assignable<${from}, ${to}>;`),

@@ -1,6 +1,7 @@
 /** The calls of the client that send several requests. */
-import { markerOf } from "../../epoxy-client/src/lock-keys.ts";
-import { applyMove, skippedCount } from "../../epoxy-client/src/move.ts";
+
+import { applyMove, skippedCount } from "../../epoxy-client/src/bulk/move.ts";
+import { markerOf } from "../../epoxy-client/src/locks/lock-keys.ts";
 import { codeOf } from "../support/virtual-cluster.ts";
 import { TOLD } from "./interleave.ts";
 import { DAY_MS, testWindows } from "./keys.ts";

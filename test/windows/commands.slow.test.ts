@@ -7,7 +7,7 @@ import { createKeySet } from "../../cli/import/key-set.ts";
 import { planImport } from "../../cli/import/plan.ts";
 import { withIo } from "../../cli/io.ts";
 import { run } from "../../cli/run.ts";
-import { createImportReader } from "../../epoxy-client/src/import-reads.ts";
+import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
 import { writeEntries } from "../../input/import-writes.ts";
 import { TOLD } from "./interleave.ts";
 import { testWindows } from "./keys.ts";

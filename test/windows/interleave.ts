@@ -1,7 +1,7 @@
 /** Runs a rival write between every two steps of an operation, and compares each result with those of the two serial orders (README.md). */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
-import type { Agent } from "../../epoxy-client/src/http.ts";
+import type { Agent } from "../../epoxy-client/src/transport/http.ts";
 
 /** One execution, on keys of its own. The operation awaits `step` wherever a rival can get in. */
 export type Run = { readonly prefix: string; step(name: string): Promise<void> };

@@ -1,7 +1,7 @@
 /** The cluster, the keys and the rival writes for the operations of the server, the client and the command line. */
 import { test } from "node:test";
 import { assembleClient } from "../../epoxy-client/src/assemble.ts";
-import { NothingHappened } from "../../epoxy-client/src/errors.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { virtualAgent, virtualClient, virtualRuntime } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, textOf, until } from "../support/virtual-cluster.ts";

@@ -1,7 +1,7 @@
 /** The latest events of a watch, bounded in number and in size. */
 
-import { lengthOf, toWire } from "../../../epoxy-client/src/bytes.ts";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
+import { lengthOf, toWire } from "../../../epoxy-client/src/core/bytes.ts";
 import { type ConsulHeader, consulValueOf, headerOf, isConsulRecord } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
-import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
-import { flagsOf, withHeader, withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
+import { fromWire, toShortWire } from "../../../epoxy-client/src/core/bytes.ts";
+import { flagsOf, withHeader, withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";

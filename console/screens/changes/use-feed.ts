@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
-import { RequestError } from "../../../epoxy-client/src/errors.ts";
+import { RequestError } from "../../../epoxy-client/src/core/errors.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 import { Feed, type Row } from "./feed.ts";
 

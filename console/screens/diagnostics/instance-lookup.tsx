@@ -1,7 +1,7 @@
 /** One instance as each datacenter has it. It is not polled, because a response includes the values that the instance writes. */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { InstanceResponse } from "../../../epoxy-client/src/types.ts";
+import type { InstanceResponse } from "../../../epoxy-client/src/core/types.ts";
 import type { ClusterState } from "../../core/cluster.ts";
 import { hrefOf, navigate } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";

@@ -1,5 +1,5 @@
 /** Commands for a POSIX shell that read and write a key. */
-import { percentEncode, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { percentEncode, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 
 type Target = {
   readonly apiUrl: string;

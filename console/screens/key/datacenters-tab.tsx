@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import type { CopyAt, KeyCopy } from "../../../server/console/key-copies.ts";
 import { formatBytes } from "../../core/format.ts";
 import { useSession } from "../../core/session.ts";

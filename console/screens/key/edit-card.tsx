@@ -1,7 +1,7 @@
 /** Edits a draft. Changes of the key never touch it. */
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { toWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { toWire, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { useAction } from "../../core/use-action.ts";
 import { Dialog } from "../../ui/dialog.tsx";
 import { Editor } from "../../ui/editor.tsx";

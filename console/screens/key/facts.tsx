@@ -1,7 +1,7 @@
 /** The facts above the tabs of a key: its version, size, lease, TTL and status. */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import { fromWire } from "../../../epoxy-client/src/bytes.ts";
+import { fromWire } from "../../../epoxy-client/src/core/bytes.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { formatBytes } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";

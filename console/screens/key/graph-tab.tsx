@@ -1,7 +1,7 @@
 /** The instances of a key. Each owner has a row, time runs to the right, and arrows are dependencies. */
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import type { InstanceNode, KeyView } from "../../../server/console/key-view.ts";
 import { useCluster } from "../../core/cluster.ts";
 import { hrefOf } from "../../core/router.ts";

@@ -1,8 +1,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
-import { entriesOf, type HistoryEntry, readHistoryPage } from "../../../epoxy-client/src/history.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
+import { entriesOf, type HistoryEntry, readHistoryPage } from "../../../epoxy-client/src/history/history.ts";
 import { consulValueOf, isConsulRecord } from "../../../input/consul-entries.ts";
 import type { ConsulValue } from "../../../input/consul-value.ts";
 import { formatBytes, formatDateTime, formatHour } from "../../core/format.ts";

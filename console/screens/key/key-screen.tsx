@@ -2,7 +2,7 @@
 import "./key.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { hrefOf, type Route, textParameter } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";

@@ -2,9 +2,9 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { WireBytes } from "../../../epoxy-client/src/client.ts";
-import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
-import { isLock } from "../../../epoxy-client/src/is-lock.ts";
-import { mayBeHeld } from "../../../epoxy-client/src/ttl.ts";
+import { NothingHappened, OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
+import { isLock } from "../../../epoxy-client/src/history/is-lock.ts";
+import { mayBeHeld } from "../../../epoxy-client/src/kv/ttl.ts";
 import { parseDuration } from "../../../input/time.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { labelOf } from "../../core/bytes.ts";

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";
 import { Countdown } from "../leases/countdown.tsx";

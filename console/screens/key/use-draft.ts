@@ -1,7 +1,7 @@
 /** Unsaved edits. They are kept in memory for the session, so that following a link loses no text. */
 import { useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf } from "../../core/bytes.ts";
 import { type Session, useSession } from "../../core/session.ts";
 import type { KeyState } from "./use-key.ts";

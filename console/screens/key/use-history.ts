@@ -1,7 +1,7 @@
 /** The versions of a key that have been found so far. New ones are added at the front, and older ones on request. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { type HistoryPage, joinPages, readHistoryPage } from "../../../epoxy-client/src/history.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { type HistoryPage, joinPages, readHistoryPage } from "../../../epoxy-client/src/history/history.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";
 import { useLoad } from "../../core/use-load.ts";

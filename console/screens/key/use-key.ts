@@ -1,8 +1,8 @@
 /** The state of one key in the serving datacenter, kept current by a watch, and conditional writes to it. */
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
-import { type KeyState, readState, replace } from "../../../epoxy-client/src/replace.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { NothingHappened } from "../../../epoxy-client/src/core/errors.ts";
+import { type KeyState, readState, replace } from "../../../epoxy-client/src/history/replace.ts";
 import { useSession } from "../../core/session.ts";
 import { useIdempotencyKey } from "../../core/use-idempotency-key.ts";
 import { useLoad } from "../../core/use-load.ts";

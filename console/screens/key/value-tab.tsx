@@ -1,8 +1,8 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import type { WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
-import type { ListResponse } from "../../../epoxy-client/src/types.ts";
+import type { WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import type { ListResponse } from "../../../epoxy-client/src/core/types.ts";
+import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { isConsulRecord } from "../../../input/consul-entries.ts";
 import { binaryOf, fromBinary, labelOf } from "../../core/bytes.ts";
 import { hrefOf } from "../../core/router.ts";

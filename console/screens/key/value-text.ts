@@ -1,5 +1,5 @@
 /** The forms in which a value is shown and edited. None of them changes its content. */
-import { fromWire, isWellFormed, toWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
+import { fromWire, isWellFormed, toWire, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
 
 export type EditMode = "text" | "hex";
 

@@ -1,8 +1,8 @@
 /** A value for reading. A large one is shown in parts, so that the page stays responsive. */
 import type { ComponentChildren, JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { fromWire, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
+import { fromWire, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { lineOf } from "../../core/bytes.ts";
 import { copyText } from "../../core/clipboard.ts";

@@ -1,9 +1,9 @@
 /** The review of a conditional write: its diff, then a conflict or an unknown outcome if there is one. */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { areSame, type WireBytes } from "../../../epoxy-client/src/bytes.ts";
-import { flagsOf, restoredValue, withHeader, withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
-import { OutcomeUnknown } from "../../../epoxy-client/src/errors.ts";
+import { areSame, type WireBytes } from "../../../epoxy-client/src/core/bytes.ts";
+import { OutcomeUnknown } from "../../../epoxy-client/src/core/errors.ts";
+import { flagsOf, restoredValue, withHeader, withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { consulValueOf } from "../../../input/consul-entries.ts";
 import { labelOf } from "../../core/bytes.ts";
 import { useAction } from "../../core/use-action.ts";

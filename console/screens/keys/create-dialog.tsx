@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { NothingHappened } from "../../../epoxy-client/src/errors.ts";
+import { NothingHappened } from "../../../epoxy-client/src/core/errors.ts";
 import { hasHiddenCharacters, labelOf, lineOf } from "../../core/bytes.ts";
 import { useSession } from "../../core/session.ts";
 import { useAction } from "../../core/use-action.ts";

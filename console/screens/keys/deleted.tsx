@@ -1,8 +1,8 @@
 /** The deleted keys of a prefix, the newest first. The search continues until it has a page of them, or is stopped. */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { withoutHeader } from "../../../epoxy-client/src/consul-header.ts";
-import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore } from "../../../epoxy-client/src/undelete.ts";
+import { type DeletedKey, type DeletedPage, findDeleted, obstacles, restore } from "../../../epoxy-client/src/bulk/undelete.ts";
+import { withoutHeader } from "../../../epoxy-client/src/history/consul-header.ts";
 import { binaryOf, labelOf, lineOf } from "../../core/bytes.ts";
 import { formatDateTime, plural } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";

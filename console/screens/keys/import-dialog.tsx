@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { fromWire, toShortWire } from "../../../epoxy-client/src/bytes.ts";
-import { createImportReader } from "../../../epoxy-client/src/import-reads.ts";
+import { createImportReader } from "../../../epoxy-client/src/bulk/import-reads.ts";
+import { fromWire, toShortWire } from "../../../epoxy-client/src/core/bytes.ts";
 import { entryFormats } from "../../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, writeEntries } from "../../../input/import-writes.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";

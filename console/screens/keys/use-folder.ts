@@ -1,8 +1,8 @@
 /** Keeps one page of a folder current, and loads it at most once a second however many keys are written. */
 
 import { useEffect, useRef, useState } from "preact/hooks";
-import { lengthOf } from "../../../epoxy-client/src/bytes.ts";
 import type { WatchEvent } from "../../../epoxy-client/src/client.ts";
+import { lengthOf } from "../../../epoxy-client/src/core/bytes.ts";
 import type { KeysPage } from "../../../server/console/keys-page.ts";
 import { type Session, useSession } from "../../core/session.ts";
 import { type Loaded, useLoad } from "../../core/use-load.ts";

@@ -1,6 +1,6 @@
 /** Reads a lock from the serving datacenter. `client.lockStatus` is linearizable, so it would fail without a quorum. */
 import type { LockStatus, WireBytes } from "../../../epoxy-client/src/client.ts";
-import { type LockReader, readStatus } from "../../../epoxy-client/src/lock-status.ts";
+import { type LockReader, readStatus } from "../../../epoxy-client/src/locks/lock-status.ts";
 import type { Session } from "../../core/session.ts";
 
 export type Lock = LockStatus & {

@@ -5,7 +5,7 @@ import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { after, describe, test } from "node:test";
 import { type Client, createClient, NothingHappened } from "../../../epoxy-client/src/client.ts";
-import type { WatchEvent } from "../../../epoxy-client/src/types.ts";
+import type { WatchEvent } from "../../../epoxy-client/src/core/types.ts";
 import { createService } from "../../../examples/reservations/service.ts";
 import { untilServing } from "../../support/api.ts";
 import { repository } from "../../support/doc-blocks.ts";

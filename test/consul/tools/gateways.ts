@@ -2,7 +2,7 @@
 import type { TestContext } from "node:test";
 import { pino } from "pino";
 import { buildGateway, type GatewayOptions } from "../../../consul/gateway.ts";
-import { createAgent } from "../../../epoxy-client/src/undici-agent.ts";
+import { createAgent } from "../../../epoxy-client/src/transport/undici-agent.ts";
 import { Secret } from "../../../server/access/secret.ts";
 import { steadyRuntime } from "../../support/clients.ts";
 import { servedCluster } from "../../support/served-cluster.ts";

@@ -9,7 +9,7 @@ import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
 import { epoxyRoleUrl } from "../../../cli/dev/postgres-files.ts";
-import { systemRuntime } from "../../../epoxy-client/src/runtime.ts";
+import { systemRuntime } from "../../../epoxy-client/src/core/runtime.ts";
 import { systemClock } from "../../../server/clock.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { deleteAtExit } from "../../support/leftovers.ts";

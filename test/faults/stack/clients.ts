@@ -1,7 +1,7 @@
 /** The campaign's clients, which hedge in different modes. */
 import { assembleWithTransport } from "../../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../../epoxy-client/src/client.ts";
-import type { Agent, Ports } from "../../../epoxy-client/src/http.ts";
+import type { Agent, Ports } from "../../../epoxy-client/src/transport/http.ts";
 import type { Rng } from "../../../sim/random.ts";
 import type { Stack } from "./stack.ts";
 

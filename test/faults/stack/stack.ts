@@ -1,7 +1,7 @@
 /** The system under test, as the whole-stack campaign sees it. The simulator and real processes both implement it. */
 import type { Client } from "../../../epoxy-client/src/client.ts";
-import type { Agent } from "../../../epoxy-client/src/http.ts";
-import type { Runtime } from "../../../epoxy-client/src/runtime.ts";
+import type { Runtime } from "../../../epoxy-client/src/core/runtime.ts";
+import type { Agent } from "../../../epoxy-client/src/transport/http.ts";
 import type { Link } from "../partial.ts";
 
 /** Consul gateways, by their index in `urls`. */

@@ -1,7 +1,7 @@
 /** The console on keys that the Consul gateway has stored (spec/CONSUL.md steps 1 and 2). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { toWire } from "../../../../epoxy-client/src/bytes.ts";
+import { toWire } from "../../../../epoxy-client/src/core/bytes.ts";
 import { encodeConsulValue } from "../../../../input/consul-value.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt } from "../../../support/console-client.ts";

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { percentEncode } from "../../../../epoxy-client/src/bytes.ts";
+import { percentEncode } from "../../../../epoxy-client/src/core/bytes.ts";
 import { Secret } from "../../../../server/access/secret.ts";
 import { noBrowser } from "../../../support/browser.ts";
 import { clientAt } from "../../../support/console-client.ts";

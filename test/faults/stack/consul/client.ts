@@ -1,6 +1,6 @@
 /** A client of Consul's API that sends each request to a random gateway, as through a load balancer. */
-import { exchange, type Request } from "../../../../epoxy-client/src/http.ts";
-import { NoResponse } from "../../../../epoxy-client/src/pending.ts";
+import { exchange, type Request } from "../../../../epoxy-client/src/transport/http.ts";
+import { NoResponse } from "../../../../epoxy-client/src/transport/pending.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import type { Gateways, Stack } from "../stack.ts";
 import { eventually } from "../workload/work.ts";

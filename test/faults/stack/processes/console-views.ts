@@ -1,6 +1,6 @@
 /** Polls the routes of the console while a key changes. They read local state, so a result may be stale, but never wrong. */
 import type { Client } from "../../../../epoxy-client/src/client.ts";
-import { jsonOf } from "../../../../epoxy-client/src/outcome.ts";
+import { jsonOf } from "../../../../epoxy-client/src/transport/outcome.ts";
 import { assess } from "../../../../health/assess.ts";
 import { type Actor, attempt, eventually, type Work } from "../workload/work.ts";
 

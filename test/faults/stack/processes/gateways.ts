@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { host, placeOf } from "../../../../cli/dev/layout.ts";
 import { portIsTaken } from "../../../../cli/dev/processes.ts";
 import { launcher } from "../../../../cli/package-root.ts";
-import { createAgent } from "../../../../epoxy-client/src/undici-agent.ts";
+import { createAgent } from "../../../../epoxy-client/src/transport/undici-agent.ts";
 import { killAtExit } from "../../../support/leftovers.ts";
 import { eventually } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";

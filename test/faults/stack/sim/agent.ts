@@ -1,9 +1,8 @@
 /** The client's transport in virtual time. As with undici, a request waits for a connection, and is sent only if it is still wanted then. */
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
-
-import type { Agent, Progress, Received, Request, Stream } from "../../../../epoxy-client/src/http.ts";
-import type { Runtime } from "../../../../epoxy-client/src/runtime.ts";
+import type { Runtime } from "../../../../epoxy-client/src/core/runtime.ts";
+import type { Agent, Progress, Received, Request, Stream } from "../../../../epoxy-client/src/transport/http.ts";
 
 export type Listeners = {
   /** The time to open a new connection, and whether idle ones were closed. */

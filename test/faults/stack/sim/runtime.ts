@@ -1,6 +1,6 @@
 /** The client's clock and randomness in virtual time. */
-import type { Runtime } from "../../../../epoxy-client/src/runtime.ts";
-import { type After, sleepBy } from "../../../../epoxy-client/src/waiting.ts";
+import type { Runtime } from "../../../../epoxy-client/src/core/runtime.ts";
+import { type After, sleepBy } from "../../../../epoxy-client/src/core/waiting.ts";
 import type { Rng } from "../../../../sim/random.ts";
 import type { World } from "../../../../sim/world.ts";
 

@@ -1,6 +1,7 @@
 /** Backups that are taken during the faults, and the check of a cluster that was restored from one. */
-import { fromWire } from "../../../../epoxy-client/src/bytes.ts";
+
 import type { Client } from "../../../../epoxy-client/src/client.ts";
+import { fromWire } from "../../../../epoxy-client/src/core/bytes.ts";
 import { createReader } from "../../../../server/backup/read.ts";
 import type { Stack } from "../stack.ts";
 import type { States } from "./states.ts";

@@ -2,10 +2,11 @@
  * Moves a folder while writers append to its keys and to their destinations. A value is a list of unique items, so the store shows whether
  * a write was lost or duplicated.
  */
+
+import { applyMove, MoveConflict, previewMove } from "../../../../epoxy-client/src/bulk/move.ts";
+import { pageKeysMax } from "../../../../epoxy-client/src/bulk/move-pages.ts";
+import { isSkipped, type Move } from "../../../../epoxy-client/src/bulk/move-plan.ts";
 import type { Client } from "../../../../epoxy-client/src/client.ts";
-import { applyMove, MoveConflict, previewMove } from "../../../../epoxy-client/src/move.ts";
-import { pageKeysMax } from "../../../../epoxy-client/src/move-pages.ts";
-import { isSkipped, type Move } from "../../../../epoxy-client/src/move-plan.ts";
 import { type Actor, attempt, insist, type Listing, shortTimeout, type Work } from "./work.ts";
 
 type Folder = {

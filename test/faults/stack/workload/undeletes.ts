@@ -1,7 +1,7 @@
 /** Deletes the keys of a prefix and undeletes them, while another client writes and deletes the same keys. */
 
+import { undeleteAll } from "../../../../epoxy-client/src/bulk/undelete-all.ts";
 import { RequestError } from "../../../../epoxy-client/src/client.ts";
-import { undeleteAll } from "../../../../epoxy-client/src/undelete-all.ts";
 import { type Actor, attempt, listing, type Work } from "./work.ts";
 
 const NAMES = ["plain", "rewritten", "redeleted", "leased"];

@@ -1,0 +1,255 @@
+/**
+ * Leases that renew themselves, every third of their TTL, until they are revoked or lost, or the client closes.
+ *
+ * Validity counts from when the last successful grant or renewal was sent, so the holder gives up before the cluster can expire the lease
+ * (spec/LEASES.md step 7). A lease that has become invalid stays so, even if a late renewal succeeds.
+ */
+
+import { kindOf, percentEncode } from "../core/bytes.ts";
+import { NothingHappened } from "../core/errors.ts";
+import { checkOptions, type Names } from "../core/options.ts";
+import type { Runtime } from "../core/runtime.ts";
+import { onAbort } from "../core/waiting.ts";
+import { jsonWith } from "../transport/outcome.ts";
+import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall } from "./commands.ts";
+
+export type LeaseOptions = CallOptions & {
+  /** How long the lease lasts without a renewal, from 2,000 to 604,800,000 (7 days). Default: 15,000. */
+  readonly ttlMs?: number | undefined;
+};
+export type RevokeOptions = CallOptions & {
+  /** Revokes the lease only if `put` with `ttlMs` granted it and it has no keys, as after its key was deleted. */
+  readonly ifUnused?: boolean | undefined;
+};
+/** A `LeaseHandle` without the methods added in 0.2.0. Programs build objects of this type, so it must not gain required members. */
+export type Lease = {
+  readonly id: string;
+  readonly ttlMs: number;
+  /** The fencing token of a key with this lease is this plus the version of the key. */
+  readonly tokenBase: number;
+  /** Aborted a tenth of `ttlMs` before the lease stops being valid, and when it is revoked. Its `reason` is a `LossReason`. */
+  readonly signal: AbortSignal;
+  /** @deprecated Use `isValid` of `LeaseHandle` or `LockHandle`. */
+  isSure(): boolean;
+  /** @deprecated Use `revoke` of `LeaseHandle`, or `release` of `LockHandle`. */
+  end(options?: CallOptions): Promise<void>;
+};
+/** A lease that the client renews in the background, as `client.lease()` returns it. */
+export type LeaseHandle = Lease & {
+  /**
+   * True until 98% of the TTL has passed since the last successful renewal was sent. The margin covers clock drift. Once false, it stays
+   * false.
+   */
+  isValid(): boolean;
+  /**
+   * Revokes the lease. Its keys are deleted when this resolves. If it fails, they expire within `ttlMs` and a few seconds.
+   * @throws NothingHappened, OutcomeUnknown
+   */
+  revoke(options?: CallOptions): Promise<void>;
+};
+/**
+ * A method that resolves to a `Handle`, and that a program's test double may implement by returning only a `Base`. The signature is
+ * repeated because TypeScript ignores type parameters when it compares a function with an overloaded one.
+ */
+export type HandleMethod<Args extends unknown[], Base, Handle extends Base> = {
+  <Result extends Base = Handle>(...args: Args): Promise<Result>;
+  <Result extends Base = Handle>(...args: Args): Promise<Result>;
+};
+/** The `reason` of a lease's or a lock's signal. It is an AbortError, as `fetch` and other consumers of a signal expect. */
+export type LossReason = Error & {
+  readonly name: "AbortError";
+  /**
+   * `ended`, `closed`: this program called `revoke()`, `release()` or `close()`. `expiring`: renewals failed or came too late, and `cause` has the last
+   * error, if any. `revoked`: the cluster no longer has the lease. `deleted`, `replaced`: another write took the key of a lock.
+   */
+  readonly why: "ended" | "closed" | "expiring" | "revoked" | "deleted" | "replaced";
+};
+/** A lease with the control that locks need: `lose` invalidates it locally and stops its renewals. */
+export type KeptLease = {
+  readonly lease: LeaseHandle;
+  lose(why: LossReason["why"], message: string): void;
+  /** Revokes the lease. `call` is the public method that messages name. */
+  revokeAs(call: string, options?: CallOptions): Promise<void>;
+};
+type Granted = Pick<Lease, "id" | "ttlMs" | "tokenBase">;
+
+export const leaseNames: Names<LeaseOptions> = { ...callNames, ttlMs: true };
+const ttlDefaultMs = 15_000;
+/** Allows for 2% of clock drift. */
+const validShare = 0.98;
+const signalShare = 0.88;
+/** Timeouts and polling intervals are shares of the TTL, but of this at most. Otherwise one lost response could cost days of a long lease. */
+const paceMsMax = 3_600_000;
+
+type Needs = {
+  readonly invoke: Invoke;
+  /** Like `invoke`, but it still works while the client closes, so that locks can be released. */
+  readonly invokeRelease: Invoke;
+  /** Aborted when the client is closed. */
+  readonly closed: AbortSignal;
+  readonly timeoutDefaultMs: number;
+  readonly runtime: Runtime;
+};
+
+export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
+  const grant = (ttlMs: number, options: CallOptions) => {
+    const call = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<Granted>("id") }, options);
+    return invoke({ ...call, canMultiplex: false });
+  };
+  /** false: the lease has expired or was revoked. */
+  const renew = async (id: string, options: CallOptions): Promise<boolean> => {
+    const take = jsonWith<{ ttlMs: number }>("ttlMs");
+    try {
+      await invoke({
+        ...callOptionsOf(options),
+        method: "POST",
+        path: `${pathOf(id)}/renew`,
+        effect: "idempotent",
+        needs: "shared",
+        hedge: "renewal",
+        isUrgent: true,
+        take,
+      });
+      return true;
+    } catch (error) {
+      if (error instanceof NothingHappened && error.code === "leaseNotFound") return false;
+      throw error;
+    }
+  };
+  // Lease ids are never reused, so a delayed retry cannot revoke another holder's lease.
+  const end = async (send: Invoke, id: string, options: RevokeOptions): Promise<boolean> => {
+    // A path of its own, because an older server would ignore a parameter and revoke the lease.
+    const route = options?.ifUnused === true ? ({ method: "POST", path: `${pathOf(id)}/release` } as const) : null;
+    const request = { method: "DELETE", path: pathOf(id), ...route, effect: "idempotent", needs: "shared", hedge: "write" } as const;
+    return (await send({ ...callOptionsOf(options), ...request, take: jsonWith<{ ended: boolean }>("ended") })).ended;
+  };
+  const keepLease = async (options: LeaseOptions): Promise<KeptLease> => {
+    const ttlMs = options.ttlMs ?? ttlDefaultMs;
+    if (typeof ttlMs !== "number") throw new TypeError(`ttlMs must be a number of milliseconds, not ${kindOf(ttlMs)}`);
+    const { timeoutMs = timeoutDefaultMs, signal } = callOptionsOf(options);
+    const passedMs = runtime.stopwatch();
+    const keeper = { renew, end: (id: string, given: CallOptions) => end(invokeRelease, id, given), closed, runtime };
+    for (;;) {
+      const sinceGrantMs = runtime.stopwatch();
+      const granted = await grant(ttlMs, { timeoutMs: timeoutMs - passedMs(), signal });
+      if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
+      // The response was slow, so the lease may have expired meanwhile.
+      const sinceRenewalMs = runtime.stopwatch();
+      if (await renew(granted.id, { timeoutMs: timeoutMs - passedMs(), signal })) return keep(granted, sinceRenewalMs, keeper);
+    }
+  };
+  const revokeById =
+    (call: string) =>
+    async (id: string, options: RevokeOptions = {}): Promise<boolean> => {
+      checkOptions(call, options, { ...callNames, ifUnused: true });
+      return end(invoke, id, options);
+    };
+  const lease = async (options: LeaseOptions = {}): Promise<LeaseHandle> => {
+    checkOptions("lease", options, leaseNames, "lease({ ttlMs: 15000 })");
+    return (await keepLease(options)).lease;
+  };
+  return {
+    keepLease,
+    /**
+     * Renews a lease once, by its id. false: it has expired or was revoked.
+     * @throws NothingHappened, OutcomeUnknown
+     */
+    async renewLease(id: string, options: CallOptions = {}): Promise<boolean> {
+      checkOptions("renewLease", options, callNames);
+      return renew(id, options);
+    },
+    /**
+     * Revokes a lease of which only the id is known. Its keys are deleted when this resolves. false: it had expired or been revoked before,
+     * possibly by an earlier attempt of this call, or `ifUnused` has spared it.
+     * @throws NothingHappened, OutcomeUnknown
+     */
+    revokeLease: revokeById("revokeLease"),
+    /** @deprecated Use `revokeLease`. */
+    endLease: revokeById("endLease"),
+    /**
+     * Grants a lease, and renews it until it is revoked or the client is closed. One lease is enough for all keys of a process.
+     * @throws NothingHappened, OutcomeUnknown. A lease that was granted without the client learning of it expires by itself
+     */
+    lease: lease as HandleMethod<Parameters<typeof lease>, Lease, LeaseHandle>,
+  };
+}
+
+type Request = (id: string, options: CallOptions) => Promise<boolean>;
+type Keeper = Pick<Needs, "closed" | "runtime"> & { readonly renew: Request; readonly end: Request };
+
+/** @param sinceSentMs the time since the grant or renewal that started the current TTL was sent */
+function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed, runtime }: Keeper): KeptLease {
+  const { id, ttlMs } = granted;
+  const paceMs = Math.min(ttlMs, paceMsMax);
+  const doubt = new AbortController();
+  const { signal } = doubt;
+  let passedMs = sinceSentMs;
+  let isOver = false;
+  let failure: Error | undefined;
+  let cancelCheck = () => {};
+  const isValid = () => {
+    isOver ||= closed.aborted || passedMs() >= validShare * ttlMs;
+    return !isOver;
+  };
+  const warn: KeptLease["lose"] = (why, message) => {
+    offClose();
+    cancelCheck();
+    const cause = why === "expiring" && failure !== undefined ? { cause: failure } : {};
+    doubt.abort(Object.assign(new DOMException(message, "AbortError"), { why, ...cause }));
+  };
+  const lose: KeptLease["lose"] = (why, message) => {
+    isOver = true;
+    warn(why, message);
+  };
+  const close = () => lose("closed", "the client was closed");
+  const offClose = onAbort(closed, close);
+  const checkExpiry = () => {
+    if (signal.aborted) return;
+    const leftMs = signalShare * ttlMs - passedMs();
+    const problem = failure?.message ?? "the process was paused, or a renewal got no response";
+    if (leftMs <= 0 || isOver) warn("expiring", `the lease was not renewed in time (${problem})`);
+    // Checked often, because timers do not count the time during which the machine was suspended.
+    else cancelCheck = runtime.after(Math.min(paceMs / 20, leftMs), checkExpiry, "mayEnd");
+  };
+  const renewOften = async () => {
+    for (;;) {
+      const waitMs = ttlMs / 3 - passedMs();
+      await runtime.sleep(Math.min(waitMs, paceMs / 3), [signal], "mayEnd");
+      if (signal.aborted) return;
+      // A long wait is split, because timers do not count the time during which the machine was suspended.
+      if (waitMs > paceMs / 3) continue;
+      const sentMs = runtime.stopwatch();
+      try {
+        if (!(await renew(id, { timeoutMs: paceMs / 4, signal }))) return lose("revoked", "the lease was revoked, or has expired");
+        // A late response must not make the lease valid again: its holder may already have been signalled to stop.
+        if (signal.aborted || !isValid()) return checkExpiry();
+        passedMs = sentMs;
+        failure = undefined;
+      } catch (error) {
+        failure = error as Error;
+        await runtime.sleep(paceMs / 50, [signal], "mayEnd");
+      }
+    }
+  };
+  if (closed.aborted) close();
+  else checkExpiry();
+  void renewOften();
+  const revokeAs = async (call: string, options: CallOptions = {}) => {
+    checkOptions(call, options, callNames);
+    lose("ended", `the holder called ${call}()`);
+    await end(id, options);
+  };
+  const lease: LeaseHandle = {
+    ...granted,
+    signal,
+    isValid,
+    revoke: (options) => revokeAs("revoke", options),
+    isSure: isValid,
+    end: (options) => revokeAs("end", options),
+  };
+  return { lease, lose, revokeAs };
+}
+
+function pathOf(id: string): string {
+  return `/v1/leases/${percentEncode(id, "the id of a lease")}`;
+}

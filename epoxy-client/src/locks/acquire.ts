@@ -1,0 +1,120 @@
+/** Acquires a lock or leadership: writes the key with a new lease if it is absent, and otherwise waits out other holders and outages. */
+import { kindOf, type WireBytes } from "../core/bytes.ts";
+import { OutcomeUnknown } from "../core/errors.ts";
+import type { Expect, ProposalResponse, ResultJson } from "../core/types.ts";
+import { type CommandOptions, callOptionsOf, type LeaseOption } from "../kv/commands.ts";
+import type { KeptLease, LeaseOptions } from "../kv/leases.ts";
+import type { Held, Holdings, LockHandle } from "./holdings.ts";
+import { limitIn } from "./lock-keys.ts";
+import type { Turn } from "./lock-turns.ts";
+import { clearMarker, isKeyExpired, stillHeld, type Txn, untilFewerSlots, untilUnlocked, type Watcher } from "./lock-waits.ts";
+import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+
+export type ElectOptions = LeaseOptions &
+  RetryOption & {
+    /** How long to wait for another holder or an outage; 0 for a single attempt. By default the call waits until it has the key. */
+    readonly waitMs?: number | undefined;
+    /** Waits in a queue, and is served in the order of arrival among the waiters that have this option. */
+    readonly ordered?: boolean | undefined;
+  };
+export type Acquirer = Watcher & {
+  readonly holdings: Holdings;
+  readonly txn: Txn;
+  /** Like `txn`, but it still works while the client closes. */
+  readonly txnOnRelease: Txn;
+  keepLease(options: LeaseOptions): Promise<KeptLease>;
+  checkAndSet(key: WireBytes, expect: Expect, newValue: WireBytes, options: CommandOptions & LeaseOption): Promise<ProposalResponse>;
+};
+export type Wanted = Pick<Held, "key" | "kind"> & { readonly value: WireBytes };
+
+/** @throws NothingHappened, OutcomeUnknown, TypeError */
+export async function acquire(acquirer: Acquirer, wanted: Wanted, turn: Turn, options: ElectOptions): Promise<LockHandle> {
+  const { transport, holdings } = acquirer;
+  const { runtime, closed } = transport;
+  const { key, kind } = wanted;
+  const call = callOptionsOf(options);
+  const deadlineMs = runtime.nowMs() + waitOf(options);
+  const leftMs = () => deadlineMs - runtime.nowMs();
+  const wait = () => ({ ms: leftMs(), signals: [call.signal], onRetry: options.onRetry });
+  const claim = createClaim(acquirer, wanted, { ...call, ttlMs: options.ttlMs });
+  try {
+    for (let failures = 0; ; ) {
+      let attempt: Attempt;
+      let isSemaphore: boolean;
+      try {
+        attempt = await claim.attempt();
+        const limit = attempt.result?.ok === false && "current" in attempt.result ? limitIn(attempt.result.current ?? null) : null;
+        isSemaphore = limit !== null;
+        // The last holder of a semaphore may have died and left its marker (spec/LEASES.md step 20).
+        if (limit !== null && (await clearMarker(acquirer.txn, key, limit, call))) continue;
+      } catch (error) {
+        if (leftMs() <= 0 || !(isOutage(error, claim.hasResponded()) || isKeyExpired(error))) throw error;
+        options.onRetry?.(error);
+        await runtime.sleep(Math.min(leftMs(), backoffAfter(failures++, runtime)), [call.signal, closed]);
+        continue;
+      }
+      failures = 0;
+      const { own, result } = attempt;
+      if (result?.ok === true && !own.lease.signal.aborted) return holdings.add({ ...own, key, kind, version: Number(result.version) });
+      if (result?.ok === false && result.error === "expectedValueDoesNotMatch") {
+        if (leftMs() <= 0) throw await stillHeld(acquirer, key, 1, result, call.signal);
+        await turn.take(wait());
+        if (leftMs() <= 0) continue;
+        await (isSemaphore
+          ? untilFewerSlots(acquirer, key, 1, wait(), turn.jitterMs)
+          : untilUnlocked(acquirer, key, wait(), turn.jitterMs));
+      } else {
+        // The lease was lost before the write's response arrived. If the write was applied, revoking the lease frees the key.
+        await claim.abandon();
+      }
+    }
+  } catch (error) {
+    // If the write's outcome is unknown, the key may belong to this lease. Revoking the lease removes it, even if the write comes later.
+    void holdings.track(claim.abandon());
+    throw error;
+  }
+}
+
+/** Digits as text are accepted, because the value often comes from an environment variable. @throws TypeError */
+export function waitOf({ waitMs = Number.POSITIVE_INFINITY }: ElectOptions): number {
+  if (!Number.isNaN(Number(waitMs))) return Number(waitMs);
+  const given = typeof waitMs === "number" ? "NaN" : kindOf(waitMs);
+  throw new TypeError(`waitMs must be a number of milliseconds, not ${given}: to wait without a limit, leave it out`);
+}
+
+type Attempt = { readonly own: KeptLease; readonly result: ResultJson | undefined };
+
+/** The lease of a waiter, and its conditional write. */
+function createClaim({ transport, holdings, keepLease, checkAndSet }: Acquirer, { key, value }: Wanted, options: LeaseOptions) {
+  let own: KeptLease | null = null;
+  let hasResponded = false;
+  /**
+   * The idempotency key of a write with an unknown outcome. That write is repeated until its result is known. A new write could fail
+   * against our own earlier one, and we would wait for ourselves.
+   */
+  let unresolved: string | null = null;
+  const abandon = async (): Promise<void> => {
+    const old = own;
+    own = null;
+    await old?.lease.revoke().catch(() => undefined);
+  };
+  return {
+    abandon,
+    hasResponded: () => hasResponded,
+    async attempt(): Promise<Attempt> {
+      if (unresolved === null && own?.lease.signal.aborted === true) void holdings.track(abandon());
+      own ??= await keepLease(options);
+      hasResponded = true;
+      const idempotencyKey = unresolved ?? transport.requestKeys.make();
+      const write = { ...callOptionsOf(options), lease: own.lease, idempotencyKey };
+      unresolved = null;
+      try {
+        return { own, result: (await checkAndSet(key, { expectOneOf: [null] }, value, write)).results[0] };
+      } catch (error) {
+        if (isKeyExpired(error)) await abandon();
+        else if (error instanceof OutcomeUnknown) unresolved = idempotencyKey;
+        throw error;
+      }
+    },
+  };
+}

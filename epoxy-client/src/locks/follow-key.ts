@@ -1,0 +1,133 @@
+/** Follows the state of one key across outages and partitions, for `leader` and for clients that wait for a lock. */
+import { areSame, type WireBytes } from "../core/bytes.ts";
+import { NothingHappened } from "../core/errors.ts";
+import type { ProgressEvent, WatchEvent } from "../core/types.ts";
+import { onAbort } from "../core/waiting.ts";
+import type { Found, ReadKeyOptions } from "../kv/keys.ts";
+import { pinnedTo } from "../transport/endpoints.ts";
+import type { Transport } from "../transport/transport.ts";
+import { watch } from "../watch/watch.ts";
+import { backoffAfter, isOutage, type RetryOption } from "./outages.ts";
+import { startStandby } from "./standby-watch.ts";
+
+export type KeyState = Pick<Found, "value" | "version" | "lease">;
+export type Reader = (key: WireBytes, options: ReadKeyOptions) => Promise<Found>;
+export type FollowOptions = RetryOption & {
+  readonly signal: AbortSignal | undefined;
+  /** Whether the cluster has already responded during this call. See `isOutage`. */
+  readonly hasResponded: boolean;
+};
+
+/** A datacenter with a quorum sends a progress event each second. A partitioned one sends only heartbeats. */
+const progressTimeoutMs = 5_000;
+
+/**
+ * Yields the current state of the key, and then each new one, until the signal is aborted or the client is closed.
+ *
+ * @throws NothingHappened if a request is refused
+ */
+export async function* followKey(transport: Transport, readKey: Reader, key: WireBytes, options: FollowOptions): AsyncGenerator<KeyState> {
+  const { runtime, endpoints, closed } = transport;
+  const { signal, onRetry } = options;
+  const isOver = () => closed.aborted || signal?.aborted === true;
+  let { hasResponded } = options;
+  let last: KeyState | null = null;
+  let isLegacy = false;
+  let mustRead = false;
+  for (let failures = 0; !isOver(); failures++) {
+    const [url = ""] = endpoints.order();
+    // Every other attempt after a failure is a plain read, so that a client that cannot watch (the server's limit) still polls.
+    const events: AsyncIterable<Seen> | Seen[] = mustRead ? ["gap"] : eventsAt(transport, readKey, url, { key, signal, isLegacy });
+    try {
+      for await (const seen of events) {
+        if (seen === "progress") {
+          failures = 0;
+          continue;
+        }
+        // A linearizable read always counts, even with a lower version: a purged tombstone has version 0. The stream may lag behind it.
+        if (seen !== "gap" && last !== null && seen.version <= last.version) continue;
+        const state: KeyState = seen === "gap" ? await readKey(key, { signal }) : seen;
+        const isNews = last === null || !isSameState(last, state);
+        hasResponded = true;
+        last = state;
+        if (isNews) yield state;
+      }
+      mustRead = false;
+    } catch (error) {
+      if (isOver()) return;
+      // Servers of the first release refuse the parameters `key` and `progress`.
+      const isTooOld: boolean = !isLegacy && !mustRead && error instanceof NothingHappened && error.status === 400;
+      isLegacy = isTooOld;
+      if (isTooOld) continue;
+      if (!isOutage(error, hasResponded)) throw error;
+      onRetry?.(error);
+      mustRead = !mustRead;
+      await runtime.sleep(backoffAfter(failures, runtime), [signal, closed]);
+    }
+  }
+}
+
+function isSameState(a: KeyState, b: KeyState): boolean {
+  if (a.value === null || b.value === null) return a.value === b.value;
+  return a.version === b.version && areSame(a.value, b.value);
+}
+
+type Seen = (KeyState & { readonly key: WireBytes }) | "gap" | "progress";
+type Watched = {
+  readonly key: WireBytes;
+  readonly signal: AbortSignal | undefined;
+  readonly isLegacy: boolean;
+  readonly isPrefix?: boolean;
+};
+
+/**
+ * The events of the key, or with `isPrefix` of all keys that begin with it, at one datacenter, starting with a gap. They end
+ * without an error if another datacenter responds while this one is silent.
+ *
+ * @throws NothingHappened if the watch fails or makes no progress. The client then prefers other endpoints
+ */
+export async function* eventsAt(transport: Transport, readKey: Reader, url: string, watched: Watched): AsyncGenerator<Seen> {
+  const { key, signal, isLegacy, isPrefix = false } = watched;
+  const { runtime, endpoints } = transport;
+  const pinned = { ...transport, maxAttempts: 1, endpoints: pinnedTo(endpoints, url) };
+  const leaving = new AbortController();
+  const leave = () => leaving.abort();
+  const unsubscribe = signal === undefined ? undefined : onAbort(signal, leave);
+  const common = { gapFirst: true, signal: leaving.signal };
+  const events: AsyncGenerator<WatchEvent | ProgressEvent> = isLegacy
+    ? watch(pinned, { ...common, prefix: key })
+    : watch(pinned, { ...common, ...(isPrefix ? { prefix: key } : { key }), progress: true });
+  let foundElsewhere = null as Found | null;
+  const leaveWith = (found: Found): void => {
+    foundElsewhere = found;
+    leave();
+  };
+  const standby = isLegacy ? null : startStandby(transport, { url, key, isPrefix, readKey, leave: leaveWith });
+  // The consumer may never ask for another event.
+  onAbort(leaving.signal, () => standby?.stop());
+  try {
+    for (;;) {
+      // The timeout runs only while we wait for the stream, so that a slow consumer is not taken for a partition.
+      const cancel = isLegacy ? undefined : runtime.after(progressTimeoutMs, leave);
+      const { done, value } = await events.next().finally(cancel);
+      if (done === true) break;
+      if (value.event === "gap" || value.event === "progress") yield value.event;
+      else if (isPrefix || areSame(value.data.key, key)) {
+        standby?.onDelivered(value.data);
+        yield value.data;
+      }
+    }
+  } finally {
+    standby?.stop();
+    unsubscribe?.();
+    await events.return(undefined);
+  }
+  if (signal?.aborted === true || transport.closed.aborted) return;
+  if (foundElsewhere !== null) {
+    if (!isPrefix) yield foundElsewhere;
+    return;
+  }
+  endpoints.report(url, "localOnly");
+  const message = `${url} has not confirmed for ${progressTimeoutMs} ms that it is up to date: it is down, or has no quorum`;
+  throw new NothingHappened({ code: "timeout", message, status: null, endpoint: url, details: {} });
+}

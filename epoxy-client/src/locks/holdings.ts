@@ -1,0 +1,161 @@
+/**
+ * The locks and leaderships that one client holds. Checks that their keys are still theirs, and releases them when the client closes.
+ *
+ * The check polls instead of watching. A watch for each lock would use up a browser's six connections per host and the server's limit on
+ * watchers, and would keep a Node process alive.
+ */
+import type { WireBytes } from "../core/bytes.ts";
+import type { ReadMode } from "../core/types.ts";
+import type { CallOptions } from "../kv/commands.ts";
+import type { KeptLease, Lease, LeaseHandle } from "../kv/leases.ts";
+import type { Transport } from "../transport/transport.ts";
+import type { KeyState, Reader } from "./follow-key.ts";
+
+/** A `LockHandle` without the methods added in 0.2.0. Programs build objects of this type, so it must not gain required members. */
+export type Holding = Pick<Lease, "signal" | "isSure" | "end"> & {
+  /** The fencing token. It grows with each holder, so a resource can refuse the writes of an earlier one. */
+  readonly token: number;
+};
+/**
+ * A lock or a leadership that this client holds. `signal` is also aborted, and `isValid()` turns false, about a second after another write
+ * has deleted the key or detached it from its lease.
+ */
+export type LockHandle = Holding &
+  Pick<LeaseHandle, "isValid"> & {
+    /** The lease of this holder. Keys that are written with it are deleted when the lock is released or expires. */
+    readonly lease: LeaseHandle;
+    /** Which slot of a semaphore this is, from 0 to below its limit. It is 0 for a lock. */
+    readonly slot: number;
+    /**
+     * Releases the lock, or resigns the leadership. If this fails, the key expires with its lease.
+     * @throws NothingHappened, OutcomeUnknown
+     */
+    release(options?: CallOptions): Promise<void>;
+  };
+/** `version`: of the write that acquired the key. `kind`: `close` releases leadership at once, and a lock when its work has returned. */
+export type Held = KeptLease & {
+  readonly key: WireBytes;
+  readonly version: number;
+  readonly kind: "lock" | "leadership";
+  readonly slot?: Slot | undefined;
+};
+/** In a semaphore, the slot's key has the lease, and the name's key has `marker`. `clear` deletes the marker if no holder is left. */
+type Slot = {
+  readonly index: number;
+  readonly key: WireBytes;
+  readonly version: number;
+  readonly marker: string;
+  clear(options?: CallOptions): Promise<unknown>;
+};
+export type Holdings = {
+  add(held: Held): LockHandle;
+  /** Makes `close` wait for this promise. */
+  track<T>(promise: Promise<T>): Promise<T>;
+  /** Call it after `transport.closed` is aborted. */
+  close(): Promise<void>;
+};
+
+/** How long `close` waits for work under a lock. It is bounded, because the work may ignore its signal or await `close` itself. */
+export const closeGraceMs = 5_000;
+const checkEveryMs = 1_000;
+/** A client with more locks checks them in rotation. */
+const keysPerCheck = 100;
+/** Local reads cost no round trip between datacenters, but miss a change while their datacenter is partitioned. */
+const linearizableEvery = 3;
+const checkTimeoutMs = 3_000;
+
+type Entry = Held & { readonly holding: LockHandle; checks: number; isChecking: boolean };
+
+export function createHoldings({ runtime, closed, multiplexers }: Transport, readKey: Reader): Holdings {
+  const entries = new Set<Entry>();
+  const inFlight = new Set<Promise<unknown>>();
+  let isPolling = false;
+
+  function track<T>(promise: Promise<T>): Promise<T> {
+    const cancel = () => void inFlight.delete(settled);
+    const settled: Promise<void> = promise.then(cancel, cancel);
+    inFlight.add(settled);
+    // A new promise, so that a rejection that the program ignores is still reported as unhandled.
+    return promise.then();
+  }
+
+  async function check(entry: Entry): Promise<void> {
+    const read: ReadMode = ++entry.checks % linearizableEvery === 0 ? "linearizable" : "local";
+    const options = { read, timeoutMs: checkTimeoutMs, maxAttempts: multiplexers.size, signal: entry.lease.signal };
+    const readSince = async ({ key, version }: Pick<Held, "key" | "version">) => {
+      // A failed read proves nothing. If the outage lasts, the lease expires.
+      const found = await readKey(key, options).catch(() => null);
+      // A local read may be older than our own write.
+      return found === null || (read === "local" && found.version <= version) ? null : found;
+    };
+    entry.isChecking = true;
+    const [leased, marker] = await Promise.all([readSince(entry.slot ?? entry), entry.slot === undefined ? null : readSince(entry)]);
+    entry.isChecking = false;
+    if (leased !== null && leased.lease !== entry.lease.id) loseTo(entry, leased);
+    else if (marker !== null && marker.value !== entry.slot?.marker) loseTo(entry, marker);
+  }
+
+  async function poll(): Promise<void> {
+    isPolling = true;
+    while (entries.size > 0) {
+      await runtime.sleep(checkEveryMs, [closed], "mayEnd");
+      if (closed.aborted) return;
+      for (const entry of entries) if (entry.lease.signal.aborted) entries.delete(entry);
+      for (const entry of [...entries].slice(0, keysPerCheck)) {
+        entries.delete(entry);
+        entries.add(entry);
+        if (!entry.isChecking) void check(entry);
+      }
+    }
+    isPolling = false;
+  }
+
+  return {
+    track,
+    add(held) {
+      const { signal, isValid, tokenBase } = held.lease;
+      let release: Promise<void> | undefined;
+      const releaseAs = (call: string) => async (options?: CallOptions) => {
+        entries.delete(entry);
+        // After `close` nothing can be sent, so the result is that of the release that `close` made.
+        if (release === undefined || !closed.aborted) release = track(releaseHeld(held, call, options));
+        return release;
+      };
+      const holding = {
+        signal,
+        token: tokenBase + held.version,
+        lease: { ...held.lease, revoke: releaseAs("revoke"), end: releaseAs("end") },
+        slot: held.slot?.index ?? 0,
+        isValid,
+        release: releaseAs("release"),
+        isSure: isValid,
+        end: releaseAs("end"),
+      };
+      const entry: Entry = { ...held, holding, checks: 0, isChecking: false };
+      entries.add(entry);
+      if (!isPolling) void poll();
+      return holding;
+    },
+    async close() {
+      for (const { kind, holding } of entries) if (kind === "leadership") holding.release().catch(() => undefined);
+      if (inFlight.size === 0) return;
+      const drained = new AbortController();
+      void (async () => {
+        while (inFlight.size > 0) await Promise.all(inFlight);
+        drained.abort();
+      })();
+      await runtime.sleep(closeGraceMs, [drained.signal]);
+    },
+  };
+}
+
+function loseTo({ lose }: Held, found: KeyState): void {
+  if (found.value === null) lose("deleted", "the key was deleted, or its lease was revoked");
+  else lose("replaced", `the key was overwritten ${found.lease === undefined ? "without its lease" : "with another lease"}`);
+}
+
+async function releaseHeld({ revokeAs, slot }: Held, call: string, options: CallOptions | undefined): Promise<void> {
+  await revokeAs(call, options);
+  // If this fails, the next client that finds the marker in its way clears it.
+  await slot?.clear(options).catch(() => undefined);
+}

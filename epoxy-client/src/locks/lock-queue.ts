@@ -1,0 +1,102 @@
+/** The queue of ordered waiters (spec/LEASES.md steps 21 and 22). */
+import type { WireBytes } from "../core/bytes.ts";
+import type { ResultJson, TxnJson } from "../core/types.ts";
+import type { CallOptions } from "../kv/commands.ts";
+import type { LeaseHandle } from "../kv/leases.ts";
+import type { KeyState } from "./follow-key.ts";
+import { cellsMax, type LockRecord, numberedKey, recordOf, tailOf } from "./lock-keys.ts";
+import { listWaiting, type QueueEntry } from "./lock-status.ts";
+import { heldError, untilKey, type Wait, type Watcher } from "./lock-waits.ts";
+
+/** One attempt to acquire, with one lease. `read` and `write` retry during outages, and throw `PlaceLost` once the lease is lost. */
+export type Session = Watcher & {
+  readonly name: WireBytes;
+  readonly owner: WireBytes;
+  readonly lease: LeaseHandle;
+  read<T>(send: (call: CallOptions) => Promise<T>): Promise<T>;
+  write(txn: Omit<TxnJson, "kind">): Promise<Exclude<ResultJson, { readonly error: "leaseNotFound" }>>;
+  /** What is left of the call's wait. */
+  wait(): Wait;
+};
+/** The waiter's own entry. */
+export type Place = { readonly key: WireBytes; readonly version: number; readonly ticket: number; readonly predecessor: Link | null };
+type Link = Pick<QueueEntry, "key" | "lease">;
+
+/** The lease or the queue entry is gone, so the call starts again (step 24). */
+export class PlaceLost extends Error {}
+
+const firstCells = 16;
+
+export async function enqueue(session: Session): Promise<Place> {
+  const { name, owner, lease, transport } = session;
+  const tail = tailOf(name);
+  for (let cells = firstCells; ; cells = Math.min(cellsMax, cells * 4)) {
+    const cell = Math.floor(transport.runtime.random() * cells);
+    const key = numberedKey(name, "queue", cell);
+    const result = await session.write({
+      checks: [{ key, expectOneOf: [null] }],
+      commands: [
+        { kind: "get", key: tail },
+        { kind: "set", key: tail, value: `${cell} ${lease.id}`, lease: lease.id },
+        setRecord(key, { owner }, lease),
+      ],
+    });
+    if (!result.ok) continue;
+    const ticket = lease.tokenBase + versionAt(result, 1);
+    const checks = [{ key, expectVersion: versionAt(result, 2) }];
+    const numbered = await session.write({ checks, commands: [setRecord(key, { owner, ticket }, lease)] });
+    if (!numbered.ok) throw new PlaceLost();
+    return { key, version: versionAt(numbered, 0), ticket, predecessor: linkOf(name, result.results?.[0]) };
+  }
+}
+
+/** @throws NothingHappened `held` if the wait ends first */
+export async function untilHead(session: Session, place: Place): Promise<void> {
+  for (let ahead = place.predecessor ?? (await findPredecessor(session, place)); ahead !== null; ) {
+    const record = await untilEntry(session, ahead, ({ served }) => served === true);
+    ahead = record === null ? await findPredecessor(session, place) : null;
+  }
+}
+
+export function setRecord(key: WireBytes, record: LockRecord, lease: LeaseHandle): TxnJson["commands"][number] {
+  return { kind: "set", key, value: JSON.stringify(record), lease: lease.id };
+}
+
+/** The version that one command of a successful transaction wrote. */
+export function versionAt(result: ResultJson & { readonly ok: true }, command: number): number {
+  return Number((result.results?.[command] as { readonly version?: number } | undefined)?.version);
+}
+
+function linkOf(name: WireBytes, tail: ResultJson | undefined): Link | null {
+  const [, cell, lease] = (tail?.ok === true && typeof tail.value === "string" && /^(\d{1,8}) (\w+)$/.exec(tail.value)) || [];
+  return lease === undefined ? null : { key: numberedKey(name, "queue", Number(cell)), lease };
+}
+
+async function findPredecessor(session: Session, { ticket }: Place): Promise<Link | null> {
+  const list = () => session.read((call) => listWaiting(session, session.name, call));
+  let entries = await list();
+  // Entries that appear after the first list are behind ours. Waiting for their tickets too could take for ever.
+  const candidates = new Set(entries.map(({ lease }) => lease));
+  for (;;) {
+    const pending = entries.find((entry) => entry.ticket === undefined && candidates.has(entry.lease));
+    if (pending === undefined) return entries.filter((entry) => entry.ticket !== undefined && entry.ticket < ticket).pop() ?? null;
+    await untilEntry(session, pending, (record) => record.ticket !== undefined);
+    entries = await list();
+  }
+}
+
+/** Returns the entry once it meets the condition, or null once it is gone. @throws NothingHappened `held` */
+async function untilEntry(session: Session, { key, lease }: Link, isMet: (record: LockRecord) => boolean): Promise<LockRecord | null> {
+  const recordIn = (state: KeyState) => (state.lease === lease ? recordOf(state.value) : null);
+  const isOver = (state: KeyState) => {
+    const record = recordIn(state);
+    return record === null || isMet(record);
+  };
+  for (;;) {
+    const found = await session.read((call) => session.readKey(key, call));
+    if (isOver(found)) return recordIn(found);
+    if (session.wait().ms <= 0) throw heldError(session.name, null, false);
+    const seen = await untilKey(session, key, session.wait(), isOver);
+    if (seen !== null) return recordIn(seen);
+  }
+}

@@ -1,0 +1,104 @@
+/** Sends requests from a browser with `fetch`. It does not reveal whether a failed request was sent, so each counts as sent. */
+
+import { after, onAbort } from "../core/waiting.ts";
+import { type Agent, concatenate, httpUrl, type Received, type Request, type StreamRequest } from "./http.ts";
+
+/** Redirects are not followed, as in Node. Browsers hide their status, body and location, so this status stands in. */
+const hiddenRedirect = 302;
+/** Without HTTP/2 a browser opens at most six connections to one origin. Each stream holds one, so the next would block every call. */
+const streamsSafeMax = 5;
+/** By origin, for all clients of this page. */
+const streamCounts = new Map<string, number>();
+const warnedOrigins = new Set<string>();
+
+/** Counts a stream until its signal is aborted, and warns once for each origin that is near the limit. */
+function countStream(url: string, signal: AbortSignal): void {
+  const { origin } = httpUrl(url);
+  const add = (step: number) => void streamCounts.set(origin, (streamCounts.get(origin) ?? 0) + step);
+  add(1);
+  onAbort(signal, () => add(-1));
+  if ((streamCounts.get(origin) ?? 0) < streamsSafeMax || warnedOrigins.has(origin)) return;
+  warnedOrigins.add(origin);
+  console.warn(
+    `epoxy: ${streamsSafeMax} watches, caches or lock waits are open to ${origin}. Without HTTP/2 a browser has 6 connections to it for all tabs, so one more blocks every other call, including lease renewals. Watch one common prefix, or use a proxy that speaks HTTP/2`,
+  );
+}
+
+export function createAgent(): Agent {
+  const inFlight = new Set<Promise<void>>();
+  let isClosed = false;
+  return {
+    dispatch(request, progress) {
+      const leaving = new AbortController();
+      if (isClosed) {
+        progress.onError("closed", new Error("the client is closed"));
+        return () => undefined;
+      }
+      const exchanged = (async () => {
+        let isUsable = false;
+        try {
+          const prepared = prepare(request, leaving.signal);
+          isUsable = true;
+          progress.onSend();
+          const response = await fetch(prepared);
+          progress.onResponse(statusOf(response), headersOf(response));
+          for await (const chunk of piecesOf(response)) progress.onData(chunk);
+        } catch (error) {
+          return progress.onError(isUsable ? "lost" : "unusable", error as Error);
+        }
+        progress.onEnd();
+      })();
+      inFlight.add(exchanged);
+      void exchanged.finally(() => inFlight.delete(exchanged));
+      return (cause) => leaving.abort(cause);
+    },
+    async openStream({ url, headers, headersMs, signal }: StreamRequest) {
+      const leaving = new AbortController();
+      // The listener stays registered, because the stream is read until the signal is aborted.
+      onAbort(signal, () => leaving.abort(signal.reason));
+      if (!signal.aborted) countStream(url, signal);
+      const cancelTimer = after(headersMs, () => leaving.abort(new Error(`no response in ${headersMs} ms`)));
+      try {
+        const response = await fetch(prepare({ method: "GET", url, headers }, leaving.signal));
+        const pieces = piecesOf(response);
+        const bytes = async () => {
+          const chunks: Uint8Array[] = [];
+          for await (const chunk of pieces) chunks.push(chunk);
+          return concatenate(chunks);
+        };
+        return { status: statusOf(response), headers: headersOf(response), body: Object.assign(pieces, { bytes }) };
+      } finally {
+        cancelTimer();
+      }
+    },
+    async close() {
+      isClosed = true;
+      await Promise.all(inFlight);
+    },
+  };
+}
+
+/** @throws TypeError if the address or a header is not valid */
+function prepare({ url, method, headers, body }: Request, signal: AbortSignal): globalThis.Request {
+  const content = body === undefined ? {} : { body: body as string };
+  return new Request(httpUrl(url), { method, headers, ...content, signal, redirect: "manual" });
+}
+
+function statusOf({ type, status }: Response): number {
+  return type === "opaqueredirect" ? hiddenRedirect : status;
+}
+
+function headersOf({ headers }: Response): Received["headers"] {
+  return Object.fromEntries(headers);
+}
+
+/** Not every browser can iterate over the body itself. */
+async function* piecesOf({ body }: Response): AsyncGenerator<Uint8Array> {
+  const reader = body?.getReader();
+  if (reader === undefined) return;
+  for (;;) {
+    const { done, value } = await reader.read();
+    if (done) return;
+    yield value;
+  }
+}

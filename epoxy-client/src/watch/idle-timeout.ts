@@ -1,0 +1,59 @@
+/** Distinguishes a dead connection from an idle stream. */
+import type { Runtime } from "../core/runtime.ts";
+
+/** After this long without data, the server is probed on another connection. */
+const probeAfterMs = 5_000;
+/** After this long without data, the connection is dead: every server sends a heartbeat at least every 15 s. */
+const idleTimeoutMs = 20_000;
+
+export class IdleTimeout extends Error {
+  override readonly name = "IdleTimeout";
+  /** The last time at which the server may have been up. If it still is, only this connection is dead. */
+  readonly lastSeenMs: number;
+  constructor(lastSeenMs: number) {
+    super("the event stream was idle for too long");
+    this.lastSeenMs = lastSeenMs;
+  }
+}
+
+/**
+ * @param about `isThere` probes the server on another connection. `heartbeatMs` is the server's advertised heartbeat interval, or NaN
+ * @throws IdleTimeout
+ */
+export async function* withIdleTimeout(
+  runtime: Runtime,
+  stream: AsyncIterable<Uint8Array>,
+  about: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
+): AsyncGenerator<Uint8Array> {
+  const pieces = stream[Symbol.asyncIterator]();
+  for (;;) {
+    const arrived = new AbortController();
+    const piece = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+      pieces
+        .next()
+        .then(resolve, reject)
+        .finally(() => arrived.abort());
+      void waitForTimeout(runtime, arrived.signal, about).then((error) => error !== null && reject(error));
+    });
+    if (piece.done === true) return;
+    yield piece.value;
+  }
+}
+
+/** Waits for the idle timeout. null: data arrived first. */
+async function waitForTimeout(
+  runtime: Runtime,
+  arrived: AbortSignal,
+  { isThere, heartbeatMs }: { readonly isThere: () => Promise<boolean>; readonly heartbeatMs: number },
+): Promise<IdleTimeout | null> {
+  await runtime.sleep(probeAfterMs, [arrived]);
+  if (arrived.aborted) return null;
+  // Until now, the stream may merely have been idle.
+  const probedMs = runtime.nowMs();
+  // This also gives time to data that arrived while this process was busy.
+  const isUp = await isThere();
+  if (arrived.aborted) return null;
+  if (!isUp) return new IdleTimeout(probedMs);
+  if (!(heartbeatMs < probeAfterMs)) await runtime.sleep(idleTimeoutMs - probeAfterMs, [arrived]);
+  return arrived.aborted ? null : new IdleTimeout(runtime.nowMs());
+}
