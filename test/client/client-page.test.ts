@@ -1,4 +1,4 @@
-/** docs/client.md documents every method, option and export of the client. */
+/** docs/client.md documents every method, option and export of the client, and docs/compatibility.md their older names. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as exported from "../../epoxy-client/src/package.ts";
@@ -6,7 +6,9 @@ import { spansOf, textOf } from "../support/doc-blocks.ts";
 
 const page = "docs/client.md";
 const spans = spansOf(page);
-const methodsOnPage = new Set(spans.flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []));
+const [, olderNamesTable] = textOf("docs/compatibility.md").split("\n## Older names");
+const olderNames = olderNamesTable.match(/(?<=^\| `)[^`]+(?=`)/gm);
+const methodsOnPage = new Set([...spans, ...olderNames].flatMap((span) => /^client\.(\w+)\(/.exec(span)?.slice(1) ?? []));
 const isOnPage = (name: string) => spans.some((span) => span === name || span.startsWith(`${name}(`));
 /** No test here sends a request: options are checked first. */
 const newClient = (options: object = {}) => exported.createClient({ endpoints: ["http://127.0.0.1:1"], ...options });
@@ -41,7 +43,6 @@ test("the client's page documents every option in the section of its method", as
   const client = newClient();
   t.after(() => client.close());
   const text = textOf(page);
-  const olderNames = text.slice(text.indexOf("\n## Older names")).match(/(?<=^\| `)\w+(?=`)/gm) ?? [];
   const exempt = new Set(["timeoutMs", "signal", ...olderNames]);
   const missing: string[] = [];
   const sections = [...text.matchAll(/^### `(?:client\.)?(\w+)\((.*)options.*\n([\s\S]*?)(?=^#)/gm)];
