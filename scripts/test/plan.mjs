@@ -38,6 +38,18 @@ export function selectFiles(files, { slow, wanted }) {
 }
 
 /**
+ * Deals the files out in turn, so that each shard gets its share of every folder, and so takes about as long as the others.
+ *
+ * @param {readonly string[]} files
+ * @param {string} shard such as "2/4"
+ * @returns {string[] | null} null if `shard` is malformed
+ */
+export function selectShard(files, shard) {
+  const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(shard)?.slice(1).map(Number) ?? [];
+  return index < 1 || index > count ? null : files.filter((_, at) => at % count === index - 1);
+}
+
+/**
  * A quick file mostly computes, so there is one process for each core, and one more for the time that they wait. A slow file starts
  * other programs, so at most two run at a time.
  *

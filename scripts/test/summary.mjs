@@ -8,6 +8,8 @@ const skipsAllowedInCi = [
   "etcd 3.6 is missing",
   // GitHub runs a job as an ordinary user.
   "needs root",
+  // One job runs on macOS.
+  "needs Linux",
 ];
 const slowestMax = 10;
 

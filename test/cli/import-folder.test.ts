@@ -36,7 +36,7 @@ test("a folder is imported byte for byte, and then only what differs, in one tra
   assert.match((await run("import ./c --prefix app --dry-run")).stderr, /does not end with a slash/);
 });
 
-test("a file's name need not be UTF-8", { skip: process.platform !== "linux" && "other systems refuse such a name" }, async (t) => {
+test("a file's name need not be UTF-8", { skip: process.platform !== "linux" && "needs Linux, which allows such a name" }, async (t) => {
   const { run, root, stored } = await importStage(t);
   for (const byte of [0xfe, 0xff]) writeFileSync(Buffer.concat([Buffer.from(`${root}/`), Buffer.of(byte)]), String(byte));
   await run(`import ./ ${PRUNE}`);

@@ -41,7 +41,7 @@ test("backup - writes the data to standard output and the summary to standard er
 });
 
 test("backup writes through a symlink to standard output without replacing it", {
-  skip: process.platform === "linux" ? false : "there is no /proc here",
+  skip: process.platform === "linux" ? false : "needs Linux for /proc",
 }, async () => {
   // Like /dev/stdout. The test never uses that itself, because a bug here would replace it.
   symlinkSync("/proc/self/fd/1", at("out"));

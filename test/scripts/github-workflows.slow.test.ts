@@ -1,4 +1,4 @@
-/** Only GitHub can run the workflows of .github/, so actionlint checks their syntax, expressions and scripts. */
+/** Checks the workflows of .github/: their syntax, expressions and scripts with actionlint, and that they leave nothing out. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
@@ -15,6 +15,18 @@ const actionlint = findActionlint();
 test("actionlint accepts every workflow", { skip: actionlint === null && "actionlint is not installed" }, () => {
   const { status, stdout, stderr } = spawnSync(actionlint, readdirSync(folder), { cwd: folder, encoding: "utf8" });
   assert.equal(status, 0, stdout + stderr);
+});
+
+test("the jobs of CI run the static checks, the quick tests and every shard of the slow ones", () => {
+  const { jobs } = parse(readFileSync(join(folder, "ci.yml"), "utf8"));
+  assert.equal(jobs.static.steps.at(-1).run, "npm test -- static");
+  assert.equal(jobs.fast.steps.at(-1).run, "npm test -- unit");
+  assert.match(jobs.slow.steps.at(-1).run, /^npm run test:slow -- --shard=\$\{\{ matrix\.shard \}\}$/);
+  const { shard } = jobs.slow.strategy.matrix;
+  assert.deepEqual(
+    shard,
+    shard.map((_, i) => `${i + 1}/${shard.length}`),
+  );
 });
 
 test("the nightly workflow runs every campaign of a release that needs neither Citus nor root", () => {

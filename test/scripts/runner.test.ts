@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { planStages, selectFiles } from "../../scripts/test/plan.mjs";
+import { planStages, selectFiles, selectShard } from "../../scripts/test/plan.mjs";
 import { summarize } from "../../scripts/test/summary.mjs";
 
 const stage = new URL("../../scripts/test/stage.mjs", import.meta.url).href;
@@ -109,6 +109,15 @@ describe("the plan", () => {
     assert.deepEqual(select("protocol"), ["protocol/deps.test.ts", "protocol/fuzz.slow.test.ts"]);
     assert.deepEqual(select("protocol", true), ["protocol/fuzz.slow.test.ts"]);
     assert.deepEqual(select("nothing"), []);
+  });
+
+  test("gives every file to exactly one shard, and refuses a shard that does not exist", () => {
+    for (const count of [1, 2, 4, 9]) {
+      const shards = Array.from({ length: count }, (_, i) => selectShard(all, `${i + 1}/${count}`));
+      assert.deepEqual(shards.flat().sort(), all.toSorted());
+      assert.ok(shards.every(({ length }) => length <= Math.ceil(all.length / count)));
+    }
+    for (const shard of ["0/4", "5/4", "1/0", "2", "1/2/3", ""]) assert.equal(selectShard(all, shard), null);
   });
 
   test("runs every file once: quick ones share processes, and those with clusters run alone at the end", () => {

@@ -5,7 +5,9 @@ import { closeSync, existsSync, openSync } from "node:fs";
 import { test } from "node:test";
 import { hangTimeoutMs } from "../support/wait.ts";
 
-test("a full disk drops log lines, and does not crash the process", { skip: !existsSync("/dev/full") }, () => {
+test("a full disk drops log lines, and does not crash the process", {
+  skip: process.platform !== "linux" && "needs Linux for /dev/full",
+}, () => {
   const full = openSync("/dev/full", "w");
   const text = `
     import { createLogger } from "${new URL("../../server/telemetry/log.ts", import.meta.url)}";
