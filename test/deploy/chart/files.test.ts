@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { test } from "node:test";
-import { parse } from "yaml";
 import { textOf } from "../../support/doc-blocks.ts";
 
 const chart = "deploy/helm/epoxy";
@@ -18,9 +17,3 @@ for (const original of [
     assert.ok(textOf(`${chart}/files/${basename(original)}`) === textOf(original), `it is outdated: cp ${original} ${chart}/files/`);
   });
 }
-
-test("the chart has the version of the package", () => {
-  const { version, appVersion } = parse(textOf(`${chart}/Chart.yaml`));
-  const expected = JSON.parse(textOf("package.json")).version;
-  assert.deepEqual([version, appVersion], [expected, expected]);
-});

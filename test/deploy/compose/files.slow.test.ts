@@ -23,7 +23,7 @@ type Service = {
 
 const program = findCompose();
 const required = {
-  IMAGE: "registry.example.com/epoxy:0.3.0",
+  IMAGE: "registry.example.com/epoxy:1.2.3",
   EPOXY_NAME: "paris",
   EPOXY_API_URL: "https://10.1.0.1:7110",
   EPOXY_PEER_URL: "https://10.1.0.1:7111",
