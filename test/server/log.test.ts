@@ -1,7 +1,7 @@
 /** A log that cannot be written. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, openSync } from "node:fs";
+import { closeSync, openSync } from "node:fs";
 import { test } from "node:test";
 import { hangTimeoutMs } from "../support/wait.ts";
 
