@@ -56,15 +56,24 @@ export function json(value: unknown): void {
 
 /** A table: aligned and with a head on a terminal, and with one tab-separated line for each row in a pipe. */
 export function table(head: readonly string[], rows: readonly Row[], isTerminal = io().stdout.isTTY): string {
-  const cells = rows.map((row) => row.map((cell) => (isTerminal ? escapeControls(String(cell)) : String(cell))));
-  if (!isTerminal) return cells.map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t")).join("\n");
-  const widths = head.map((title, column) => Math.max(title.length, ...cells.map((row) => row[column]?.length ?? 0)));
+  return pagedTable(head, isTerminal)(rows);
+}
+
+/** A table that is printed page by page. Only the first page has the head, and a column never gets narrower. */
+export function pagedTable(head: readonly string[], isTerminal = io().stdout.isTTY): (rows: readonly Row[]) => string {
+  let widths = head.map((title) => title.length);
+  const titles = [head.map((title) => title.toUpperCase())];
   const format = (row: readonly string[]) =>
     row
       .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join("  ")
       .trimEnd();
-  return [format(head.map((title) => title.toUpperCase())), ...cells.map(format)].join("\n");
+  return (rows) => {
+    const cells = rows.map((row) => row.map((cell) => (isTerminal ? escapeControls(String(cell)) : String(cell))));
+    if (!isTerminal) return cells.map((row) => row.map((cell) => cell.replaceAll(/[\t\n]/g, " ")).join("\t")).join("\n");
+    widths = widths.map((width, column) => Math.max(width, ...cells.map((row) => row[column]?.length ?? 0)));
+    return [...titles.splice(0), ...cells].map(format).join("\n");
+  };
 }
 
 /** Bytes for people: their text, or their base64 form if they are not text. */

@@ -1,6 +1,8 @@
 /** Shows and copies what the Consul gateway has stored, in the JSON form of the API (spec/CONSUL.md steps 1 and 2). It also runs in browsers. */
+
 import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, encodeConsulValue } from "./consul-value.ts";
 import { CONSUL_LOCK_FLAGS, type EntryBytes } from "./entry-formats.ts";
+import { quantity } from "./quantity.ts";
 
 /** `flags` is in decimal, because a JSON number cannot hold 64 bits. */
 export type ConsulHeader = Pick<ConsulValue, "lockIndex" | "session"> & { readonly flags: string };
@@ -61,8 +63,10 @@ export function createCopyFilter(): CopyFilter {
       return { ...entry, value: { base64: btoa(Array.from(released, (byte) => String.fromCharCode(byte)).join("")) } };
     },
     warnings: () => [
-      ...(records > 0 ? [`${records} keys below ${CONSUL_PREFIX} left out: they are the Consul gateway's own records.`] : []),
-      ...(locks > 0 ? [`The Consul locks of ${locks} keys are not copied. Their values and flags are.`] : []),
+      ...(records > 0
+        ? [`${quantity(records, "key")} below ${CONSUL_PREFIX} left out: the Consul gateway keeps its own records there.`]
+        : []),
+      ...(locks > 0 ? [`The Consul locks of ${quantity(locks, "key")} are not copied. Values and flags are.`] : []),
     ],
   };
 }

@@ -26,6 +26,7 @@ import {
 } from "./entry-formats.ts";
 import { EtcdPages } from "./etcd-pages.ts";
 import { InputError } from "./input-error.ts";
+import { quantity } from "./quantity.ts";
 
 /** A top-level JSON value of a file, and the line where it begins. `isLine`: it fills exactly one line, as in JSON lines. */
 export type JsonValue = { readonly json: unknown; readonly line: number; readonly isLine: boolean };
@@ -90,11 +91,11 @@ export class EntryDecoder {
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
     if (missing > 0 && !this.#options.allowIncomplete)
       throw new InputError(
-        `it is truncated: etcd reports ${missing} more keys. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
+        `it is truncated: etcd reports ${quantity(missing, "more key")}. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
       );
     if (withoutValues > 0 && !this.#options.allowIncomplete)
       throw new InputError(
-        `${withoutValues} keys have no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
+        `${quantity(withoutValues, "key has", "keys have")} no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
       );
     const { samples, isPossible, isLikely, isInArray, isBeyondLines, isWrapped } = this.#base64;
     const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && isPossible && samples > 0;
@@ -106,25 +107,40 @@ export class EntryDecoder {
     const warnings: readonly (readonly [number | boolean, string])[] = [
       [
         leased,
-        `${leased} keys with a ${owner} left out: their owners write them. To keep such a key for good, take "${field}" out of its entry.`,
+        `${quantity(leased, "key")} with a ${owner} left out: such keys are written by their owners. To keep such a key for good, take "${field}" out of its entry.`,
       ],
       [
         this.#joinsNames,
         `The prefix does not end with a slash, so a key "db/host" becomes ${JSON.stringify(`${this.#options.prefix}db/host`)}. For a folder, end the prefix with /.`,
       ],
-      [markers, `${markers} keys of semaphores left out: their holders write them.`],
-      [slots, `${slots} keys are slots or queue entries of locks, but have no lease: they block their locks until they are deleted.`],
-      [locks, `${locks} keys of Consul's locks and semaphores left out: their holders write them. To keep such a key, set its flags to 0.`],
-      [flags, `The flags of ${flags} keys are not kept. To keep them, run \`consul kv import\` through \`epoxy consul-gateway\`.`],
-      [namespaced, `The namespaces and partitions of ${namespaced} keys are not kept: Epoxy has one key space.`],
-      [folders, `${folders} folder entries become keys with an empty value: Epoxy has no folders.`],
+      [markers, `${quantity(markers, "key")} of semaphores left out: such keys are written by their holders.`],
+      [
+        slots,
+        `${quantity(slots, "key is a slot or queue entry of a lock, but has", "keys are slots or queue entries of locks, but have")} no lease: such a key blocks its lock until it is deleted.`,
+      ],
+      [
+        locks,
+        `${quantity(locks, "key")} of Consul's locks and semaphores left out: such keys are written by their holders. To keep such a key, set its flags to 0.`,
+      ],
+      [
+        flags,
+        `The flags of ${quantity(flags, "key")} are not kept. To keep them, run \`consul kv import\` through \`epoxy consul-gateway\`.`,
+      ],
+      [namespaced, `The namespaces and partitions of ${quantity(namespaced, "key")} are not kept: Epoxy has one key space.`],
+      [
+        folders,
+        `${quantity(folders, "folder entry becomes a key", "folder entries become keys")} with an empty value: Epoxy has no folders.`,
+      ],
       [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
-      [missing, `The export is truncated: etcd reports ${missing} more keys.`],
+      [missing, `The export is truncated: etcd reports ${quantity(missing, "more key")}.`],
       [
         continued,
-        `${continued} truncated responses are followed by what looks like their next page. A response does not name its range, so compare the number of keys with etcd's.`,
+        `${quantity(continued, "truncated response is", "truncated responses are")} followed by what looks like the next page. A response does not name its range, so compare the number of keys with etcd's.`,
       ],
-      [withoutValues + omitted, `${withoutValues + omitted} keys have no value in the export, and get an empty one.`],
+      [
+        withoutValues + omitted,
+        `${quantity(withoutValues + omitted, "key has", "keys have")} no value in the export, so an empty one is written.`,
+      ],
       [mayBeBase64 && isLikely, `Every value looks like base64, but is taken as text. To decide, give ${choices}.`],
     ];
     return [...warnings.flatMap(([applies, text]) => (applies ? [text] : [])), ...this.#copies.warnings()];

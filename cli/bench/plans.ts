@@ -1,4 +1,5 @@
 /** The benchmarks of `epoxy bench`, each as a series of runs. */
+import { quantity } from "../../input/quantity.ts";
 import { read, setCommands, zipfKeys } from "./keys.ts";
 import type { MakeRequest } from "./load.ts";
 
@@ -51,7 +52,7 @@ export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
     return () => (Math.random() < options.readShare ? read(`${prefix}/${key()}`, "linearizable") : one(`${prefix}/${key()}`));
   };
   const size = commands === 1 ? "" : `, ${commands} commands a request`;
-  const label = (each: number) => (ratePerSecond === null ? `${each} clients each` : `${ratePerSecond}/s each`) + size;
+  const label = (each: number) => (ratePerSecond === null ? `${quantity(each, "client")} each` : `${ratePerSecond}/s each`) + size;
   switch (kind) {
     case "throughput":
       return clientsEach.map((each) => run(label(each), each, fresh));

@@ -8,9 +8,8 @@ import { staleByDefault } from "../../server/backup/mark-stale.ts";
 import type { Head } from "../../server/backup/write.ts";
 import type { ClientTls } from "../client-credentials.ts";
 import { messageOf } from "../exit.ts";
-import { io } from "../io.ts";
 import { note } from "../output.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 /** The idle timeout of the download. The server sends data more often than this. */
 const IDLE_TIMEOUT_MS = 60_000;
@@ -26,13 +25,13 @@ type DownloadOptions = { readonly allowsStale: boolean; readonly showsProgress: 
 export async function download(server: Server, { allowsStale, showsProgress, isClean }: DownloadOptions): Promise<Download> {
   const { url } = server;
   const body = await (allowsStale ? request(server, "/v1/backup") : getFresh(server));
-  const progress = showsProgress && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine(showsProgress);
   async function* received() {
     let bytes = 0;
     try {
       for await (const chunk of body as Chunks) {
         bytes += chunk.length;
-        progress?.say(`${(bytes / 1_000_000).toFixed(1)} MB from ${url}`);
+        progress.say(`${(bytes / 1_000_000).toFixed(1)} MB from ${url}`);
         yield chunk;
       }
     } catch (error) {
@@ -42,7 +41,7 @@ export async function download(server: Server, { allowsStale, showsProgress, isC
     }
   }
   const end = () => {
-    progress?.done();
+    progress.done();
     body.destroy();
   };
   return { chunks: allowsStale ? staleByDefault(received(), `what ${url} sent`) : received(), end };

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import { quantity } from "../../input/quantity.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { clientOptions, globalOptions } from "../context.ts";
 import { CommandError, exit, messageOf } from "../exit.ts";
@@ -31,7 +32,7 @@ export async function backup(file: string, { strict = false }: { readonly strict
     try {
       coming = await download({ url, token, tls }, { allowsStale, showsProgress: options.json !== true, isClean: target.isClean });
       const { head, keys } = await target.keep(coming.chunks, url);
-      const of = `${keys} keys, deleted ones included, of cluster ${head.cluster} (${head.clusterId}), from replica ${head.replica} in epoch ${head.epoch}`;
+      const of = `${quantity(keys, "key")}, deleted ones included, of cluster ${head.cluster} (${head.clusterId}), from replica ${head.replica} in epoch ${head.epoch}`;
       if (options.json === true) json({ file, ...head, keys });
       else line(`${name}: ${of}${target.proviso}`);
       if (head.stale === true) {

@@ -79,7 +79,7 @@ async function run(kind: Kind, context: Context<Options>): Promise<ExitCode> {
       for (const text of result.result.errorTexts) note(`a request failed: ${text}`);
     }
     if (options.svg !== undefined) writeFileSync(options.svg, drawChart(`epoxy bench ${kind}`, target.places, reports));
-    if (options.json === true) json({ kind, places: target.places, runs: reports.map(({ result, ...rest }) => ({ ...rest, ...result })) });
+    if (options.json === true) json({ kind, places: target.places, runs: reports.map(jsonOf) });
     return exit.done;
   } catch (error) {
     throw error instanceof CommandError ? error : new CommandError(error instanceof Error ? error.message : String(error));
@@ -157,6 +157,11 @@ async function prepareKeys({ apis, token }: Target, { count, makeRequest }: NonN
 
 async function usedBytesOf({ storeUrls: [url = ""] }: BenchCluster): Promise<number> {
   return (await inspectStore(url)).usedBytes();
+}
+
+/** Scripts select a run by its name, so JSON has "clients" for every count. */
+function jsonOf({ name, result, ...cost }: RunReport): object {
+  return { name: name.replace("1 client each", "1 clients each"), ...cost, ...result };
 }
 
 function rowsOf({ name, result, cpuUsEach, peerBytesEach, redisBytes, postgresBytes }: RunReport, places: readonly string[]): Row[] {

@@ -1,5 +1,6 @@
 import type { Client } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import { quantity } from "../../input/quantity.ts";
 import { keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, exitCodeOf, UsageError } from "../exit.ts";
 import { printable } from "../import/diff.ts";
@@ -38,7 +39,7 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   if (prefix.length === 0) throw new UsageError("give the first characters of the keys to delete, at least one");
   if (options.dryRun === true) return previewPrefix(client, prefix, options, asJson);
   const progress = (deleted: number) => {
-    if (io().stderr.isTTY) note(`${deleted} keys deleted`);
+    if (io().stderr.isTTY) note(`${quantity(deleted, "key")} deleted`);
   };
   let skipped = 0;
   const deleted = await client.deletePrefix(prefix, { progress, onSkipped: (count) => (skipped += count) }).catch((error: unknown) => {
@@ -48,7 +49,7 @@ async function deletePrefix(client: Client, prefix: string | Uint8Array, options
   });
   if (skipped > 0) note(`Not deleted: ${skipped} of the keys, which other clients wrote meanwhile. Run the command again to delete them.`);
   if (asJson) json(skipped > 0 ? { deleted, skipped } : { deleted });
-  else line(`ok, ${deleted} keys deleted`);
+  else line(`ok, ${quantity(deleted, "key")} deleted`);
   return exit.done;
 }
 
@@ -62,7 +63,7 @@ async function previewPrefix(client: Client, prefix: string | Uint8Array, option
     deleted++;
   }
   if (asJson) list.end({ deleted, dryRun: true });
-  else line(`${deleted} keys would be deleted`);
+  else line(`${quantity(deleted, "key")} would be deleted`);
   return exit.done;
 }
 

@@ -1,3 +1,4 @@
+import { quantity } from "../../input/quantity.ts";
 import { integer } from "../context.ts";
 import { type LocalCluster, startCluster } from "../dev/cluster.ts";
 import { invocationOf } from "../dev/invocation.ts";
@@ -43,7 +44,7 @@ export async function dev(options: Options): Promise<void> {
   const invocation = invocationOf("dev");
   const asJson = options.json === true;
   const count = size.datacenters + size.learners + size.added.length;
-  const datacenters = `${count} ${count === 1 ? "datacenter" : "datacenters"}`;
+  const datacenters = quantity(count, "datacenter");
   const progress = progressOf(options, `Starting ${datacenters}`);
   let isUp = false;
   let cluster: LocalCluster;

@@ -1,15 +1,16 @@
 import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/bulk/export.ts";
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
+import { quantity } from "../../input/quantity.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
 import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean; readonly snapshot?: boolean };
 
 export const exportKeys = withClient<Options>(async ({ client, options, json: asJson }, [text]) => {
-  const progress = io().stderr.isTTY && !io().stdout.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine(!io().stdout.isTTY);
   const prefix = text === undefined ? undefined : keyOf(text, options);
   let written = 0;
   // The newline of a page is held back, so that `import --prune` can tell an export that failed or was killed from a complete one.
@@ -20,19 +21,19 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
     write(text.slice(0, text.length - held.length));
     await drained();
     written = keys;
-    progress?.say(`${keys} keys`);
+    progress.say(quantity(keys, "key"));
   };
   const run = options.snapshot === true ? exportSnapshot : exportPrefix;
   const { stale, warnings, position } = await run(client, { prefix, read: options.read, onPage })
-    .finally(() => progress?.done())
+    .finally(progress.done)
     .catch((error: unknown) => {
-      note(`The export ended after ${written} keys, so it is not complete.`);
+      note(`The export ended after ${quantity(written, "key")}, so it is not complete.`);
       throw error;
     });
   write(held);
   // Standard output has only keys, so that every release can import it.
-  if (position === undefined) note(`${written} keys`);
-  else note(asJson ? JSON.stringify({ keys: written, position }) : `${written} keys at position ${position}`);
+  if (position === undefined) note(quantity(written, "key"));
+  else note(asJson ? JSON.stringify({ keys: written, position }) : `${quantity(written, "key")} at position ${position}`);
   for (const warning of warnings) note(warning);
   if (stale !== null) note(`${stale} With --read linearizable, a stale export is an error.`);
   return exit.done;

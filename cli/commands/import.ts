@@ -11,6 +11,7 @@ import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
 import { InputError } from "../../input/input-error.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";
+import { quantity } from "../../input/quantity.ts";
 import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts";
 import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
@@ -25,9 +26,8 @@ import { type Action, planImport, type Step } from "../import/plan.ts";
 import { keepOverwritten } from "../import/previous.ts";
 import { noteDifferent, printPlan } from "../import/report.ts";
 import { openSource, type Source } from "../input-file.ts";
-import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 type Options = {
   readonly ifAbsent?: boolean;
@@ -113,16 +113,16 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
 }
 
 async function writePlan(client: Client, plan: readonly Step[], batches: readonly Batch[], isJson: boolean): Promise<void> {
-  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine(!isJson);
   const total = batches.reduce((sum, { steps }) => sum + steps.length, 0);
   let applied = 0;
   try {
     await applyPlan({ txn: (txn) => retrying(() => client.txn(txn), applied > 0) }, plan, batches, (count) => {
       applied = count;
-      progress?.say(`${applied} of ${total} changes`);
-    }).finally(() => progress?.done());
+      progress.say(`${applied} of ${quantity(total, "change")}`);
+    }).finally(progress.done);
   } catch (error) {
-    if (applied > 0) note(`${applied} of ${total} changes are confirmed. ${adviceAfter(error)}`);
+    if (applied > 0) note(`${applied} of ${quantity(total, "change is", "changes are")} confirmed. ${adviceAfter(error)}`);
     throw error;
   }
 }
@@ -145,7 +145,7 @@ async function readExport(source: Source, options: Options): Promise<KeySet> {
 
 /** Reads an export twice, to check it and to write it, so that its size is unlimited. */
 async function importStream({ client, options, json: isJson }: Context<Options>, source: Source): Promise<ExitCode> {
-  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine(!isJson);
   const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
   const repeats = new RepeatedKeys();
@@ -167,7 +167,7 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
     for await (const entries of entriesOf(source, options, warnings)) {
       for (const [at, { key, isLeased }] of entries.entries()) if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
       total += entries.length;
-      progress?.say(`${total} keys checked`);
+      progress.say(`${quantity(total, "key")} checked`);
     }
     const read = createImportReader(client, { prefix: keyOf(options.prefix ?? "", options), keyCount: total });
     await writeEntries(toWrite(), {
@@ -179,19 +179,22 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
       propose: async (commands) => (await retrying(() => client.propose(commands), counts.written > 0)).results,
       onProgress(latest) {
         counts = latest;
-        progress?.say(`${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${total} keys`);
+        progress.say(`${counts.written + counts.kept + leased + (ifAbsent ? repeated : 0)} of ${quantity(total, "key")}`);
       },
     });
   } catch (error) {
-    if (counts.written > 0) note(`${counts.written} of ${total} keys were written. ${adviceAfter(error)}`);
+    if (counts.written > 0) note(`${counts.written} of ${quantity(total, "key was", "keys were")} written. ${adviceAfter(error)}`);
     throw error;
   } finally {
-    progress?.done();
+    progress.done();
   }
   if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
   if (ifAbsent && !repeats.isComplete) warnings.push(TOO_MANY_REPEATS);
   if (isJson) json({ ...counts, leased });
-  else line(`${counts.written} keys written${counts.kept > 0 ? `, ${counts.kept} were there already` : ""}`);
+  else
+    line(
+      `${quantity(counts.written, "key")} written${counts.kept > 0 ? `, ${quantity(counts.kept, "was there already", "were there already")}` : ""}`,
+    );
   // An export that fails in a pipeline leaves an empty input, which would otherwise look like success.
   if (total === 0) note("The input has no keys. Check that the export succeeded, and that its prefix and credentials are right.");
   for (const warning of warnings) note(warning);

@@ -2,12 +2,12 @@ import type { Client, ListOptions } from "../../epoxy-client/src/client.ts";
 import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { KeyResponse, ListResponse, Served } from "../../epoxy-client/src/core/types.ts";
+import { quantity } from "../../input/quantity.ts";
 import { type Context, integer, keyOf, maxAgeOf, withClient } from "../context.ts";
 import { type ExitCode, exit, UsageError } from "../exit.ts";
-import { io } from "../io.ts";
 import { createJsonList } from "../json-list.ts";
-import { drained, inBase64, json, line, note, showShort, showStored, table } from "../output.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { drained, inBase64, json, line, note, pagedTable, showShort, showStored } from "../output.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 const pageEntries = 1_000;
 
@@ -38,7 +38,7 @@ async function listKeys({ client, options, json: isJson }: Context<Options>, tex
   const query = { prefix, contains, read, maxAgeMs: maxAgeOf(options), delimiter };
   const pagesWith = (keysOnly: boolean) => {
     const pages = pagesOf(client, { ...query, keysOnly }, limit);
-    return contains === undefined || !io().stderr.isTTY ? pages : withProgress(pages);
+    return contains === undefined ? pages : withProgress(pages);
   };
   if (options.countOnly === true) {
     const count = (options.limit ?? contains) === undefined ? await client.count(query) : await countOf(pagesWith(true));
@@ -64,14 +64,14 @@ async function countOf(pages: AsyncIterable<Page>): Promise<number> {
 
 /** A search may read many pages without a match. */
 async function* withProgress(pages: AsyncIterable<Page>): AsyncGenerator<Page> {
-  const progress = createWaitLine(io().stderr);
+  const progress = createProgressLine();
   let searched = 0;
   try {
     for await (const page of pages) {
       progress.clear();
       yield page;
       searched += page.searched ?? 0;
-      progress.say(`${searched} keys searched`);
+      progress.say(`${quantity(searched, "key")} searched`);
     }
   } finally {
     progress.clear();
@@ -114,6 +114,7 @@ async function printJson(pages: AsyncIterable<Page>): Promise<void> {
 
 async function printLines(pages: AsyncIterable<Page>, { keysOnly, base64 }: Options): Promise<void> {
   const shown = (key: WireBytes) => (base64 === true ? inBase64(key) : showShort(key));
+  const table = pagedTable(["key", "version", "value"]);
   let isPlain = true;
   for await (const { entries, folders = [] } of pages) {
     // Each page has all keys and folders of its part of the order.
@@ -124,7 +125,7 @@ async function printLines(pages: AsyncIterable<Page>, { keysOnly, base64 }: Opti
     if (keysOnly === true) line(names.map(shown).join("\n"));
     else {
       const rows = found.map(({ key, version = "", value }) => [shown(key), version, value === undefined ? "" : showStored(value)]);
-      line(table(["key", "version", "value"], rows));
+      line(table(rows));
     }
     isPlain &&= base64 === true || names.every((name) => showShort(name) === name);
     await drained();

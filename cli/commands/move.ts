@@ -5,11 +5,11 @@ import { isSkipped, type Move, type SkipReason, type Step, skipReasons } from ".
 import { type KeyWarning, keyWarnings, leavesContents, slashWarning } from "../../epoxy-client/src/bulk/move-warnings.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { InputError } from "../../input/input-error.ts";
+import { quantity } from "../../input/quantity.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
-import { io } from "../io.ts";
 import { absence, drained, json, line, note, showKey } from "../output.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 type Options = { readonly [Name in "prefix" | "overwrite" | "ifAbsent" | "leased" | "dryRun" | "base64"]?: boolean };
 
@@ -37,7 +37,7 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
   const preview = await withProgress(context, (say) =>
     previewMove({ client, move }, async (report, steps) => {
       if (options.dryRun) await printSteps(context, steps);
-      else if (!report.isAtomic) say(`${totalOf(report)} keys checked`);
+      else if (!report.isAtomic) say(`${quantity(totalOf(report), "key")} checked`);
     }),
   ).catch((error: unknown) => {
     throw error instanceof InputError ? new UsageError(`${error.message}. Nothing was changed.`) : error;
@@ -58,12 +58,15 @@ async function run(context: Context<Options>, [source = "", destination = ""]: r
   if (context.json) json(report);
   if (totalOf(report) === 0 && !move.isPrefix)
     throw new CommandError(`${absence(keyOf(source, options))}. For a folder, give --prefix`, exit.conditionNotMet);
-  const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${same} were there already` : ""}`;
-  if (!context.json) line(`${done} keys ${options.dryRun ? "would be " : ""}${verb}${details}`);
+  const details = `${overwritten > 0 ? `, ${overwritten} overwritten` : ""}${same > 0 ? `, ${quantity(same, "was there already", "were there already")}` : ""}`;
+  if (!context.json) line(`${quantity(done, "key")} ${options.dryRun ? "would be " : ""}${verb}${details}`);
   if (totalOf(report) === 0)
     note(`No key has this prefix. ${/[*?]/.test(source) ? "A prefix has no wildcards: leave out * and ?." : "Check it with epoxy list."}`);
   noteSkipped(report, move, options);
-  if (added > 0) note(`${added} keys were written below the source meanwhile, and are still there. Run the command again.`);
+  if (added > 0)
+    note(
+      `${quantity(added, "key written below the source meanwhile is", "keys written below the source meanwhile are")} still there. Run the command again.`,
+    );
   const skippedOnRequest = move.ifExists === "skip" ? (report.skipped.exists?.count ?? 0) : 0;
   // Scripts rely on a dry run not failing for the state of a lease.
   const onlyWarned = options.dryRun ? (report.skipped.leaseEnded?.count ?? 0) : 0;
@@ -81,14 +84,15 @@ async function apply(context: Context<Options>, move: Move, preview: MoveReport,
     );
   } catch (error) {
     if (error instanceof MoveConflict) throw new CommandError(error.message, exit.conditionNotMet);
-    if (done > 0 || !preview.isAtomic) note(`At least ${done} of ${preview.done} keys were ${verb}. Run the command again to continue.`);
+    if (done > 0 || !preview.isAtomic)
+      note(`At least ${done} of ${quantity(preview.done, "key was", "keys were")} ${verb}. Run the command again to continue.`);
     throw error instanceof InputError ? new CommandError(error.message) : error;
   }
 }
 
 async function withProgress<T>({ json: isJson }: Context<Options>, work: (say: (text: string) => void) => Promise<T>): Promise<T> {
-  const progress = !isJson && io().stderr.isTTY ? createWaitLine(io().stderr) : null;
-  return work((text) => progress?.say(text)).finally(() => progress?.done());
+  const progress = createProgressLine(!isJson);
+  return work(progress.say).finally(progress.done);
 }
 
 async function printSteps({ options, json: isJson }: Context<Options>, steps: readonly Step[]): Promise<void> {
@@ -109,7 +113,7 @@ async function noteNames({ client }: Context<Options>, move: Move, verb: string)
 
 function noteWarnings({ warnings = {} }: MoveReport, options: Options): void {
   for (const [warning, { count, from, to }] of Object.entries(warnings)) {
-    note(`${count} keys with a warning: ${keyWarnings[warning as KeyWarning]}.`);
+    note(`${quantity(count, "key")} with a warning: ${keyWarnings[warning as KeyWarning]}.`);
     note(`  ${showKey(from, options)} to ${showKey(to, options)}${count > 1 ? `, and ${count - 1} more` : ""}`);
   }
 }
@@ -118,7 +122,7 @@ function noteSkipped({ skipped }: MoveReport, { ifExists }: Move, options: Optio
   for (const reason of Object.keys(skipped) as SkipReason[]) {
     const { count = 0, keys = [] } = skipped[reason] ?? {};
     const advice = reason === "exists" && ifExists === "skip" ? "" : (ADVICE[reason] ?? "");
-    note(`${count} keys skipped: ${skipReasons[reason]}.${advice}`);
+    note(`${quantity(count, "key")} skipped: ${skipReasons[reason]}.${advice}`);
     for (const key of keys) note(`  ${showKey(key, options)}`);
     if (count > keys.length) note(`  and ${count - keys.length} more`);
   }

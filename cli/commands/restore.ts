@@ -1,5 +1,6 @@
 /** `epoxy restore FILE --store URL`: writes a backup into an empty store, with which a new cluster can start. */
 
+import { quantity } from "../../input/quantity.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { checkBackup, type Source } from "../../server/backup/read.ts";
 import { type RestoreOptions, restore as restoreInto, TOKEN_BASE_MAX } from "../../server/backup/restore.ts";
@@ -10,7 +11,7 @@ import { openSource } from "../input-file.ts";
 import { io } from "../io.ts";
 import { json, line, note } from "../output.ts";
 import { type StoreOptions, storeOption } from "../store-option.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 
 /** Far more than the changes of one key between a backup and its restore, and far less than the range that tokens leave for versions. */
 const BUMP_MAX = 2 ** 32;
@@ -38,10 +39,10 @@ async function restoreFrom(source: Source, { file, store, raise, isJson }: Given
     note(
       `Warning: this backup is marked as stale, and may lack writes that were acknowledged long before ${head.takenAt}. Check whether another backup has newer data before you form the cluster.`,
     );
-  const progress = createWaitLine(io().stderr);
+  const progress = createProgressLine(!isJson);
   let reported = 0;
   const onProgress = (written: number): void => {
-    if (isJson || !io().stderr.isTTY || written - reported < 1_000) return;
+    if (written - reported < 1_000) return;
     reported = written;
     progress.say(`${written} of ${expected} keys`);
   };
@@ -49,7 +50,7 @@ async function restoreFrom(source: Source, { file, store, raise, isJson }: Given
   io().exitCode = exit.done;
   if (isJson) return json({ file, ...head, keys });
   line(
-    `${keys} keys, deleted ones included, as replica ${head.replica} of cluster ${head.cluster} had them at ${head.takenAt}; the digest fits.`,
+    `${quantity(keys, "key")}, deleted ones included, as replica ${head.replica} of cluster ${head.cluster} had them at ${head.takenAt}; the digest fits.`,
   );
   line("The backup lacks writes that this replica had not executed by then, and the idempotency keys of earlier requests.");
   line("It also lacks locks that were taken later: stop their holders, or wait until their leases expire, before the new cluster serves.");

@@ -3,13 +3,13 @@
 import { type DeletedKey, type DeletedPage, findDeleted, obstacles, type Selection } from "../../epoxy-client/src/bulk/undelete.ts";
 import { type UndeleteReport, undeleteAll } from "../../epoxy-client/src/bulk/undelete-all.ts";
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { quantity } from "../../input/quantity.ts";
 import { type Context, keyOf, withClient } from "../context.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
-import { io } from "../io.ts";
 import { createJsonList, type JsonList } from "../json-list.ts";
-import { drained, json, line, note, quote, showKey, showStored, table } from "../output.ts";
+import { drained, json, line, note, pagedTable, quote, showKey, showStored } from "../output.ts";
 import { timeOf } from "../time-option.ts";
-import { createWaitLine } from "../wait-line.ts";
+import { createProgressLine } from "../wait-line.ts";
 import { limitOf } from "./list.ts";
 import { openFileSpool } from "./undelete-spool.ts";
 
@@ -27,7 +27,7 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
   const { restored, skipped, reachMs, unnamed, unselected } = await restoreAll(context, selection, output);
   const end = { reachMs, unnamed };
   if (output !== null) output.end({ restored, ...end });
-  else if (selection.isPrefix || restored > 0) line(`${restored} keys restored`);
+  else if (selection.isPrefix || restored > 0) line(`${quantity(restored, "key")} restored`);
   if (restored + skipped === 0 && !selection.isPrefix) {
     const missing =
       options.since === undefined
@@ -38,35 +38,35 @@ export const undelete = withClient<Options>(async (context, [text = ""]) => {
   }
   if (unselected !== null)
     note(
-      `The interrupted undelete has ${unselected.count} more keys, which were deleted earlier. Restore them with --since ${isoOf(unselected.oldestMs)}, or delete its folder.`,
+      `The interrupted undelete has ${quantity(unselected.count, "more key")}, deleted earlier. Run it again with --since ${isoOf(unselected.oldestMs)}, or delete its folder.`,
     );
   if (!isJson && (selection.isPrefix || skipped > 0)) noteReach(end);
   return skipped + end.unnamed > 0 ? exit.conditionNotMet : exit.done;
 });
 
 async function restoreAll({ client, options }: Context<Options>, selection: Selection, output: JsonList | null): Promise<UndeleteReport> {
-  const progress = io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine();
   const say = (text: string): void => {
-    progress?.clear();
+    progress.clear();
     note(text);
   };
   let restored = 0;
   const onProgress = async ({ found, searchedToMs, ...report }: UndeleteReport, skipped: readonly DeletedKey[]): Promise<void> => {
     restored = report.restored;
-    progress?.clear();
+    progress.clear();
     if (output !== null) await output.add(skipped.map(({ key, obstacle }) => ({ key, reason: obstacle })));
     else for (const { key, obstacle } of skipped) note(`not restored: ${showKey(key, options)} ${obstacles[obstacle ?? "unknown"]}`);
-    if (restored > 0) progress?.say(`${restored} keys restored`);
-    else if (searchedToMs !== null) progress?.say(`${found} keys found in the changes since ${isoOf(searchedToMs)}`);
+    if (restored > 0) progress.say(`${quantity(restored, "key")} restored`);
+    else if (searchedToMs !== null) progress.say(`${quantity(found, "key")} found in the changes since ${isoOf(searchedToMs)}`);
   };
   try {
     return await undeleteAll({ client, selection, openSpool: (name) => openFileSpool(name, say), onProgress });
   } catch (error) {
-    if (restored > 0) say(`At least ${restored} keys were restored. Run the command again to continue.`);
+    if (restored > 0) say(`At least ${quantity(restored, "key was", "keys were")} restored. Run the command again to continue.`);
     throw error;
   } finally {
-    progress?.clear();
-    progress?.done();
+    progress.clear();
+    progress.done();
   }
 }
 
@@ -75,12 +75,13 @@ export const listDeleted = withClient<Options>(async (context, [text = ""]) => {
   const limit = limitOf(options);
   const selection = selectionOf(options, text, { isPrefix: true, read: options.read ?? "local" });
   const output = isJson && !options.countOnly ? createJsonList("deleted") : null;
+  const printKeys = createKeyPrinter(options);
   let count = 0;
   const end = await search(context, selection, async (all) => {
     const keys = all.slice(0, limit - count);
     count += keys.length;
     if (output !== null) await output.add(keys.map(({ obstacle, ...key }) => ({ ...key, reason: obstacle })));
-    else if (keys.length > 0 && !options.countOnly) await printKeys(keys, options);
+    else if (keys.length > 0 && !options.countOnly) await printKeys(keys);
     return count === limit ? "stop" : undefined;
   });
   if (options.countOnly) count = Math.min(limit, count + end.unnamed);
@@ -107,37 +108,43 @@ async function search(
   selection: Selection,
   take: (keys: readonly DeletedKey[]) => Promise<"stop" | undefined>,
 ): Promise<End> {
-  const progress = io().stderr.isTTY ? createWaitLine(io().stderr) : null;
+  const progress = createProgressLine();
   let end: End = { reachMs: null, unnamed: 0 };
   let count = 0;
   try {
     for await (const { keys, searchedToMs, ...rest } of findDeleted(client, selection)) {
       end = rest;
       count += keys.length;
-      progress?.clear();
+      progress.clear();
       if ((await take(keys)) === "stop") break;
-      if (searchedToMs !== null) progress?.say(`${count} keys found in the changes since ${isoOf(searchedToMs)}`);
+      if (searchedToMs !== null) progress.say(`${quantity(count, "key")} found in the changes since ${isoOf(searchedToMs)}`);
     }
   } finally {
-    progress?.clear();
-    progress?.done();
+    progress.clear();
+    progress.done();
   }
   return end;
 }
 
-async function printKeys(keys: readonly DeletedKey[], options: Options): Promise<void> {
-  const rows = keys.map(({ key, atMs, value, obstacle }) => [
-    showKey(key, options),
-    atMs === null ? "-" : isoOf(atMs),
-    obstacle ?? "restorable",
-    value === null ? "" : showStored(value),
-  ]);
-  line(options.keysOnly ? rows.map(([name]) => name).join("\n") : table(["key", "deleted", "state", "value"], rows));
-  await drained();
+function createKeyPrinter(options: Options): (keys: readonly DeletedKey[]) => Promise<void> {
+  const table = pagedTable(["key", "deleted", "state", "value"]);
+  return async (keys) => {
+    const rows = keys.map(({ key, atMs, value, obstacle }) => [
+      showKey(key, options),
+      atMs === null ? "-" : isoOf(atMs),
+      obstacle ?? "restorable",
+      value === null ? "" : showStored(value),
+    ]);
+    line(options.keysOnly ? rows.map(([name]) => name).join("\n") : table(rows));
+    await drained();
+  };
 }
 
 function noteReach({ reachMs, unnamed }: End): void {
-  if (unnamed > 0) note(`${unnamed} more deleted keys have no recorded value. Give a longer prefix to see their names.`);
+  if (unnamed > 0)
+    note(
+      `${quantity(unnamed, "more deleted key has", "more deleted keys have")} no recorded value. Give a longer prefix to see the names.`,
+    );
   note(`This datacenter's change stream ${reachMs === null ? "has no changes yet" : `reaches back to ${isoOf(reachMs)}`}.`);
 }
 

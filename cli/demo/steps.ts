@@ -1,9 +1,11 @@
 /** The steps of the demo. Each checks what it prints, and throws DemoFailure if a check fails. */
+
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ReadOptions } from "../../epoxy-client/src/client.ts";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse, ProposalResponse } from "../../epoxy-client/src/core/types.ts";
+import { quantity } from "../../input/quantity.ts";
 import { apiUrl, host, peerUrl } from "../dev/layout.ts";
 import { clusterName, namespace } from "../dev/processes.ts";
 import { launcher } from "../package-root.ts";
@@ -80,7 +82,7 @@ export async function raceForKeys(stage: Stage): Promise<void> {
   await Promise.all(Array.from({ length: raceLanes }, lane));
   const shares = stage.places.map(({ number, name }) => `${name} ${wins.get(number)}`).join(", ");
   say(`   Each key has exactly one winner (${shares}), and the other datacenters got the winner's name.`);
-  say(`   ${paths.fast} claims took one round trip, ${paths.slow + paths.recovered} had to be put in order with a second.`);
+  say(`   ${quantity(paths.fast, "claim")} took one round trip, ${paths.slow + paths.recovered} had to be put in order with a second.`);
 }
 
 /** Looks up owners by linearizable reads, and by reads with a bounded age. */
@@ -136,7 +138,7 @@ export async function addDatacenter(stage: Stage): Promise<void> {
   const written = await writers.stop();
   check(written.acknowledged > 0, "no write was acknowledged while the datacenter joined");
   say(
-    `   It votes after ${seconds} s. Meanwhile ${written.acknowledged} writes were acknowledged; the longest wait between two was ${ms(written.longestGapMs)}.`,
+    `   It votes after ${seconds} s. Meanwhile ${quantity(written.acknowledged, "write was", "writes were")} acknowledged; the longest wait between two was ${ms(written.longestGapMs)}.`,
   );
   const client = clientOf(stage, addedNumber);
   check(
@@ -205,7 +207,7 @@ export async function loseAndHeal(stage: Stage): Promise<void> {
     await sleep(4_000);
     const since = writers.count() - before;
     check(since > 0, "no write was acknowledged while a minority was down");
-    say(`   ${since} writes were acknowledged in the 4 s since.`);
+    say(`   ${quantity(since, "write was", "writes were")} acknowledged in the 4 s since.`);
     await stage.cluster.reviveDatacenter(victim.number);
     const startedMs = performance.now();
     await untilReady(stage, victim.number);
@@ -282,7 +284,7 @@ export async function verifyAll(stage: Stage): Promise<void> {
       response.results.forEach((result, index) => void (result.ok && found.set(keys[index] as string, result.value)));
     }
     const lost = expected.filter(([key, value]) => found.get(key) !== value);
-    check(lost.length === 0, `${name} lacks ${lost.length} acknowledged writes, ${lost[0]?.[0]} among them`);
+    check(lost.length === 0, `${name} lacks ${quantity(lost.length, "acknowledged write")}, ${lost[0]?.[0]} among them`);
     say(`   ${name}: all ${expected.length} acknowledged writes are there.`);
   }
 }

@@ -1,4 +1,5 @@
 /** What `epoxy dev`, its subcommands and the demo print for people. */
+import { quantity } from "../../input/quantity.ts";
 import { table } from "../output.ts";
 import { directCommand, type Invocation, shellWord } from "./invocation.ts";
 import { defaultPort } from "./layout.ts";
@@ -65,10 +66,10 @@ export function outcomeText(kind: Operation["kind"], { datacenter, voters }: Out
     stop: `Stopped ${name}. Its data is kept.`,
     start: `Started ${name}, at ${at}.`,
   };
-  return `${what[kind]} ${voters.running} of ${voters.total} ${voters.total === 1 ? "voter is" : "voters are"} running${consequence(voters)}.`;
+  return `${what[kind]} ${voters.running} of ${quantity(voters.total, "voter is", "voters are")} running${consequence(voters)}.`;
 }
 
 function consequence({ running, quorum }: Voters): string {
-  if (running < quorum) return `: there is no quorum, so writes fail until ${quorum} ${quorum === 1 ? "is" : "are"} running`;
+  if (running < quorum) return `: there is no quorum, so writes fail until ${quantity(quorum, "is", "are")} running`;
   return running === quorum ? ": one more failure stops writes" : "";
 }

@@ -1,6 +1,8 @@
 /** Adds, stops and starts datacenters of a running local cluster. These operations do not depend on how the request arrived. */
+
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
 import type { ClusterResponse } from "../../epoxy-client/src/core/types.ts";
+import { quantity } from "../../input/quantity.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { UsageError } from "../exit.ts";
 import type { LocalCluster, Say } from "./cluster.ts";
@@ -70,7 +72,7 @@ async function add(cluster: Cluster, { members, via }: Membership, wanted: Addit
   const { total, running, quorum, down } = votersOf(cluster, members);
   if (total >= limits.datacenters) throw new OperationError("tooManyVoters", `the cluster has ${total} voters, which is the maximum`);
   if (running < quorum) {
-    const message = `cannot add a datacenter without a quorum: ${running} of ${total} voters running, ${quorum} needed`;
+    const message = `cannot add a datacenter without a quorum: ${running} of ${quantity(total, "voter running", "voters running")}, ${quorum} needed`;
     throw new OperationError("noQuorum", message, down.slice(0, quorum - running));
   }
   const coordinator = members.find((member) => member.isCoordinator && down.includes(member.name));

@@ -1,4 +1,5 @@
 /** The regions of `epoxy dev --wan`, and the delays between them. */
+import { quantity } from "../../input/quantity.ts";
 import { builtIn, roundTripMs as matrixRoundTripMs } from "../../lab/matrix.ts";
 import { UsageError } from "../exit.ts";
 
@@ -31,7 +32,7 @@ export function parseRegions(text: string, datacenters: number, added: readonly 
     .map(parseRegion);
   const total = datacenters + added.length;
   if (named.length === datacenters) for (const region of added) named.push(region ?? nextRegion(named));
-  if (named.length !== total) throw new UsageError(`--wan names ${named.length} regions for ${total} datacenters`);
+  if (named.length !== total) throw new UsageError(`--wan names ${quantity(named.length, "region")} for ${quantity(total, "datacenter")}`);
   return named;
 }
 

@@ -1,7 +1,9 @@
 /** Takes one prefix from a backup. The whole file is streamed and verified, and only that prefix is kept in memory. */
+
 import { toWire } from "../../epoxy-client/src/core/bytes.ts";
 import { isConsulRecord } from "../../input/consul-entries.ts";
 import { InputError } from "../../input/input-error.ts";
+import { quantity } from "../../input/quantity.ts";
 import { uncompressed } from "../../input/uncompressed.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -30,7 +32,9 @@ export async function readBackup({ name, read }: Source, only: Name, prefix: Nam
     if (length > fixedLimits.keyBytesMax)
       throw new UsageError(`a key would have ${length} bytes, and a key has at most ${fixedLimits.keyBytesMax}: give a shorter --prefix`);
   if (keys.leased.size > 0)
-    keys.warnings.push(`${keys.leased.size} keys with a lease or of the Consul gateway left out: their owners write them.`);
+    keys.warnings.push(
+      `${quantity(keys.leased.size, "key")} with a lease or of the Consul gateway left out: such keys are written by their owners.`,
+    );
   if (prefix !== "" && only.startsWith(prefix))
     keys.warnings.push("The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.");
   warnOfJoinedNames(keys, prefix);

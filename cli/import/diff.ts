@@ -1,7 +1,9 @@
 /** The difference between two values, as the hunks of a unified diff without context lines. */
+
 import { type StructuredPatchHunk, structuredPatch } from "diff";
 import { fromWire, textOf, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { flagsOf, withoutHeader } from "../../epoxy-client/src/history/consul-header.ts";
+import { quantity } from "../../input/quantity.ts";
 
 /** Bounds the quadratic search for common lines. With more changed lines, the whole value is one hunk. */
 const EDITS_MAX = 1_000;
@@ -24,7 +26,7 @@ export function diffOf(previous: WireBytes, value: WireBytes): string[] {
 
 function hunksOf(from: Uint8Array, to: Uint8Array): string[] {
   const [before = null, after = null] = [from, to].map((bytes) => (bytes.includes(0) ? null : textOf(bytes)));
-  if (before === null || after === null) return [`\\ Binary value: ${from.length} bytes before, ${to.length} after`];
+  if (before === null || after === null) return [`\\ Binary value: ${quantity(from.length, "byte")} before, ${to.length} after`];
   const patch = structuredPatch("", "", before, after, "", "", { context: 0, maxEditLength: EDITS_MAX });
   const hunks = patch?.hunks ?? [replaceAll(before, after)];
   const range = (start: number, lines: number): string => `${lines === 0 ? start - 1 : start},${lines}`;

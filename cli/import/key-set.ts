@@ -1,7 +1,9 @@
 /** The keys of an import's source, held in memory to be compared with the cluster. */
+
 import { type Bytes, lengthOf, toPooledBytes, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
+import { quantity } from "../../input/quantity.ts";
 import { UsageError } from "../exit.ts";
 
 /** A key with one character for each byte, so that equal keys are equal strings, and sort as in a list. */
@@ -46,7 +48,10 @@ export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
 export function leaveOutLocks(keys: KeySet): void {
   const locks = [...keys.values].filter(([name, value]) => isLock({ key: keyNamed(name), value }));
   for (const [name, value] of locks) keys.set(name, value, true);
-  if (locks.length > 0) keys.warnings.push(`${locks.length} keys of locks or of the Consul gateway left out: their holders write them.`);
+  if (locks.length > 0)
+    keys.warnings.push(
+      `${quantity(locks.length, "key")} of locks or of the Consul gateway left out: such keys are written by their holders.`,
+    );
 }
 
 /** @throws UsageError */

@@ -1,5 +1,7 @@
 /** Prints what an import has done, or in a dry run would do. */
+
 import { fromWire, toWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
+import { quantity } from "../../input/quantity.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";
 import { diffOf, printable } from "./diff.ts";
@@ -11,14 +13,34 @@ type Format = { readonly json?: boolean; readonly base64?: boolean; readonly dry
 type Named = { readonly count: number; readonly keys: readonly WireBytes[] };
 
 const NAMED_KEYS_MAX = 10;
+/** What is said of one key, and of several. */
+const NOTES = {
+  unchanged: [
+    "exists with another value than in the file, and was not changed. To replace it, use --overwrite",
+    "exist with another value than in the file, and were not changed. To replace them, use --overwrite",
+  ],
+  kept: [
+    "exists with another value or with a TTL, and is kept. To replace it, use --overwrite",
+    "exist with another value or with a TTL, and are kept. To replace them, use --overwrite",
+  ],
+  madePermanent: ["loses its TTL, and becomes permanent", "lose their TTL, and become permanent"],
+  skipped: [
+    "is not written, because it is a lock or has a lease with a holder. Release or delete it first",
+    "are not written, because they are locks or have a lease with a holder. Release or delete them first",
+  ],
+  spared: [
+    "is not pruned, because it is a lock, has a lease, or was skipped in the source",
+    "are not pruned, because they are locks, have a lease, or were skipped in the source",
+  ],
+} as const;
 
 export function noteDifferent(different: Named, format: Format): void {
-  noteKeys(different, "exist with another value than in the file, and were not changed. To replace them, use --overwrite", format);
+  noteKeys(different, NOTES.unchanged, format);
 }
 
-function noteKeys({ count, keys }: Named, text: string, format: Format): void {
+function noteKeys({ count, keys }: Named, [singular, plural]: readonly [string, string], format: Format): void {
   if (count === 0) return;
-  note(`${count} keys ${text}:`);
+  note(`${quantity(count, `key ${singular}`, `keys ${plural}`)}:`);
   for (const key of keys) note(`  ${printable(showKey(toWire(fromWire(key)), format))}`);
   if (count > keys.length) note(`  and ${count - keys.length} more`);
 }
@@ -45,15 +67,15 @@ export async function printPlan(plan: readonly Step[], source: KeySet, atomic: b
     const same = kept - different.count;
     const rest = [
       format.prune ? `, ${deleted} deleted` : "",
-      same > 0 ? `, ${same} were there already` : "",
+      same > 0 ? `, ${quantity(same, "was there already", "were there already")}` : "",
       different.count > 0 ? `, ${different.count} different but kept` : "",
     ].join("");
-    line(`${written} keys ${format.dryRun ? "would be " : ""}written${rest}`);
+    line(`${quantity(written, "key")} ${format.dryRun ? "would be " : ""}written${rest}`);
   }
-  noteKeys(different, "exist with another value or with a TTL, and are kept. To replace them, use --overwrite", format);
-  noteKeys(madePermanent, "lose their TTL, and become permanent", format);
-  noteKeys(skipped, "are not written, because they are locks or have a lease with a holder. Release or delete them first", format);
-  noteKeys(spared, "are not pruned, because they are locks, have a lease, or were skipped in the source", format);
+  noteKeys(different, NOTES.kept, format);
+  noteKeys(madePermanent, NOTES.madePermanent, format);
+  noteKeys(skipped, NOTES.skipped, format);
+  noteKeys(spared, NOTES.spared, format);
 }
 
 async function printStep({ action, name, value, previous }: Step, format: Format): Promise<void> {

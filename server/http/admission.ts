@@ -1,5 +1,6 @@
 /** Admission control. An overloaded server sheds some requests at once, instead of serving all of them too late. */
 
+import { quantity } from "../../input/quantity.ts";
 import type { Clock } from "../../proposals/ports.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -73,9 +74,12 @@ export function createAdmission({ clock, inFlightMax, inFlightMin, waitMaxMs, bu
     const { requests, commands } = inFlight;
     if (commands < inFlightMin && requests < inFlightMax) return null;
     const ms = waitMs();
-    if (requests >= inFlightMax) return overloaded(`${inFlightMax} requests are in flight here already`, ms);
+    if (requests >= inFlightMax) return overloaded(`${quantity(inFlightMax, "request is", "requests are")} in flight here already`, ms);
     if (cost === "cheap" || ms <= waitMaxMs || clock.busyShare() < busyFromShare) return null;
-    return overloaded(`this server is too busy: ${commands} commands are in flight, which will take about ${Math.round(ms)} ms`, ms);
+    return overloaded(
+      `this server is too busy: ${quantity(commands, "command is", "commands are")} in flight, which will take about ${Math.round(ms)} ms`,
+      ms,
+    );
   }
 
   const run: Admission["run"] = async (work, { cost = "shared", commands = 1 } = {}) => {

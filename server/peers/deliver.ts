@@ -2,7 +2,9 @@
  * Delivers one message to a peer, as a frame or else as a POST, and settles its requests. It uses one callback and no promise for a frame,
  * since every write sends several.
  */
+
 import type { Pool } from "undici";
+import { quantity } from "../../input/quantity.ts";
 import { type Clock, type Meter, PeerRefused, type PeerResponse, PeerUnreachable } from "../../proposals/ports.ts";
 import { InvariantViolation } from "../../protocol/assert.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
@@ -108,7 +110,9 @@ export function deliver(deps: DeliveryDeps, link: Route, batch: readonly Outgoin
 
   function succeed({ header, replies }: ReplyEnvelope): void {
     if (replies.length !== batch.length)
-      throw new PeerUnreachable(`${describe(link)} sent ${replies.length} replies to ${batch.length} requests`);
+      throw new PeerUnreachable(
+        `${describe(link)} sent ${quantity(replies.length, "reply", "replies")} to ${quantity(batch.length, "request")}`,
+      );
     meter.observe("epoxy_peer_round_trip_seconds", (clock.monotonicMs() - (startMs as number)) / 1000, { peer });
     meter.count("epoxy_peer_envelopes_total", { peer, outcome: "answered" });
     link.streamWarning?.delivered(true);

@@ -74,7 +74,7 @@ const original = [
 ];
 const copied = [...plain, { key: "leader", value: released }];
 const linesOf = (entries) => entries.map(({ key, value }) => `${JSON.stringify({ key, value })}\n`).join("");
-const warnings = /2 keys below \.consul\/ left out.*\nThe Consul locks of 1 keys are not copied/;
+const warnings = /2 keys below \.consul\/ left out.*\nThe Consul locks of 1 key are not copied/;
 
 test("export keeps flags, and leaves out locks and the gateway's records", async (t) => {
   const { client, run } = await served(t);

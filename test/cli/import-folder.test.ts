@@ -131,7 +131,7 @@ test("--prune refuses an export that ended between two pages, which can still be
   save({ whole: whole.stdout, cut: cut.stdout, gz: gzipSync(cut.stdout) });
   for (const name of ["cut", "gz"]) assert.match((await run(`import ./${name} ${PRUNE}`)).stderr, /last line has no newline/);
   assert.deepEqual(await stored("app/"), { "app/s/b": "old" });
-  assert.equal((await run("import ./cut --prefix app/")).stdout, "1 keys written\n");
+  assert.equal((await run("import ./cut --prefix app/")).stdout, "1 key written\n");
   await run(`import ./whole ${PRUNE}`);
   assert.deepEqual(await stored("app/"), { "app/s/a": "1", "app/s/b": "2" });
 });
@@ -194,18 +194,18 @@ test("--dry-run prints an escaped diff, and needs only the read scope for the pr
     ...["update app/a", "@@ -1,1 +1,1 @@", "-1", "+0", "@@ -3,1 +3,1 @@", "-3", "+3\\x0d"],
     ...["create app/b\\x1b", "@@ -0,0 +1,1 @@", "+\\x1b[2J", "\\ No newline at end of value"],
     ...["create app/c", "\\ Binary value: 0 bytes before, 1 after", "delete app/z\\x0a\\u{202e}"],
-    ...["3 keys would be written, 1 deleted, 1 were there already", ""],
+    ...["3 keys would be written, 1 deleted, 1 was there already", ""],
   ]);
   const { changes } = JSON.parse((await as("read", `import ./c ${PRUNE} --dry-run --json`)).stdout);
   assert.deepEqual(changes[0], { key: "app/a", action: "update", value: "0\n2\n3\r\n", version: 1, previous: "1\n2\n3\n" });
-  assert.match((await as("read", "import ./file --prefix app/ --dry-run")).stdout, /^create app\/k0\n.*1 keys would be written\n$/s);
-  assert.equal((await as("read", "del app/z --prefix --dry-run")).stdout, "delete app/z\\x0a\\u{202e}\n1 keys would be deleted\n");
+  assert.match((await as("read", "import ./file --prefix app/ --dry-run")).stdout, /^create app\/k0\n.*1 key would be written\n$/s);
+  assert.equal((await as("read", "del app/z --prefix --dry-run")).stdout, "delete app/z\\x0a\\u{202e}\n1 key would be deleted\n");
   assert.equal(JSON.parse((await as("read", "del app/ --prefix --dry-run --json")).stdout).changes.length, 3);
   assert.deepEqual([(await as("write", "del app/a --dry-run")).code, txns], [2, []]);
   assert.equal((await as("read", `import ./c ${PRUNE}`)).code, 1);
   assert.equal((await as("write", "import ./c --prefix other/ --dry-run")).code, 1);
   const { stdout, stderr } = await as("write", `import ./c ${PRUNE}`);
-  assert.deepEqual([stdout, stderr], ["3 keys written, 1 deleted, 1 were there already\n", ""]);
+  assert.deepEqual([stdout, stderr], ["3 keys written, 1 deleted, 1 was there already\n", ""]);
 });
 
 test("an import can be rolled back although the writes of the old values have left the change stream", async (t) => {

@@ -61,7 +61,7 @@ test("a key that was just deleted in another datacenter is imported", async (t) 
   cluster.intercept(({ to }) => (to === 1 ? 2_000 : "deliver"));
   await rival.delete("k");
   assert.notEqual(await client.get("k", { read: "local" }), null);
-  assert.equal((await run([{ key: "k", value: "v" }], "--if-absent")).stdout, "1 keys written\n");
+  assert.equal((await run([{ key: "k", value: "v" }], "--if-absent")).stdout, "1 key written\n");
 });
 
 test("a key that is created between the read and the write is kept, and reported", async (t) => {
@@ -78,7 +78,7 @@ test("kept keys with another value are named, and only --strict makes that or an
   await run(file("old"), "--prefix", "shop/");
   const warned = await run(file("new"), "--prefix", "shop/");
   assert.deepEqual([warned.code, warned.stdout], [0, "0 keys written, 2 were there already\n"]);
-  assert.match(warned.stderr, /^1 keys exist with another value.*--overwrite:\n {2}shop\/host\n$/);
+  assert.match(warned.stderr, /^1 key exists with another value.*--overwrite:\n {2}shop\/host\n$/);
   assert.deepEqual(await run(file("new"), "--prefix", "shop/", "--strict"), { ...warned, code: 3 });
   assert.equal((await client.get("shop/host")).value, "old");
   assert.equal((await run(file("old"), "--prefix", "shop/", "--strict")).code, 0);

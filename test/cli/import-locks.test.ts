@@ -16,7 +16,7 @@ test("import leaves out the marker of a semaphore, like its slots and its queue"
   await client.lock("job", { ttlMs, owner: "paris" }, async ({ lease }) => {
     const { code, stdout, stderr } = await run(["import", "-"], exported);
     assert.deepEqual((await client.lockStatus("job")).holders, [{ owner: "paris", lease: lease.id, slot: 0 }]);
-    assert.deepEqual([code, stdout], [0, "1 keys written\n"]);
-    assert.match(stderr, /^3 keys with a lease left out.*\n1 keys of semaphores left out/);
+    assert.deepEqual([code, stdout], [0, "1 key written\n"]);
+    assert.match(stderr, /^3 keys with a lease left out.*\n1 key of semaphores left out/);
   });
 });

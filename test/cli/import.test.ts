@@ -45,7 +45,7 @@ test("export writes a line for each key of every page, without control character
   t.after(() => stub.close());
   const { code, stdout, stderr } = await runCli(["export", "--api", stub.url]);
   assert.equal(code, 0);
-  assert.match(stderr, /^4 keys\n1 keys have a TTL or a lease.*\n$/);
+  assert.match(stderr, /^4 keys\n1 key has a TTL or a lease.*\n$/);
   const written = stdout.trimEnd().split("\n");
   assert.deepEqual(
     written.map((line) => JSON.parse(line)),
@@ -77,7 +77,7 @@ for (const [name, bytes] of saved)
     const { code, stdout, stderr, sent } = await importing(bytes, (seen) => done(seen));
     assert.equal(code, 0, stderr);
     assert.equal(stdout, "3 keys written\n");
-    assert.match(stderr, /^1 keys with a lease left out/m);
+    assert.match(stderr, /^1 key with a lease left out/m);
     assert.deepEqual(
       commandsOf(sent).map(({ value }) => value),
       stored.slice(0, 3).map(({ value }) => value),
@@ -175,7 +175,7 @@ test("import decodes Consul's export, also gzipped, and reports its flags", asyn
   const { code, stdout, stderr, sent } = await importing(gzipSync(exported), (seen) => done(seen));
   assert.deepEqual(
     [code, stdout, stderr],
-    [0, "1 keys written\n", "The flags of 1 keys are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n"],
+    [0, "1 key written\n", "The flags of 1 key are not kept. To keep them, run `consul kv import` through `epoxy consul-gateway`.\n"],
   );
   assert.deepEqual(commandsOf(sent), [{ kind: "set", key: "db/port", value: "5432" }]);
 });

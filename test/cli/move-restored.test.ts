@@ -41,11 +41,11 @@ for (const command of ["mv", "cp"])
     const { client, epoxy } = await restoredFolder(t);
     const line = `${command} from/ to/ --prefix`;
     assert.match(await epoxy(`${line} --dry-run`), /skip:leaseEnded\tfrom\/old.*2 keys would be.*before a restore.*exit 0$/s);
-    assert.match(await epoxy(line), /2 keys (moved|copied)\n1 keys skipped: .*a new TTL.\n {2}from\/old\nexit 3$/);
+    assert.match(await epoxy(line), /2 keys (moved|copied)\n1 key skipped: .*a new TTL.\n {2}from\/old\nexit 3$/);
     const names = async () => (await client.list({ prefix: "to/" })).entries.map(({ key }) => key);
     assert.deepEqual(await names(), ["to/new", "to/permanent"]);
     // A key that has the lease already can be rewritten.
-    assert.match(await epoxy("cp from/old sibling --overwrite"), /1 keys copied, 1 overwritten\nexit 0$/);
+    assert.match(await epoxy("cp from/old sibling --overwrite"), /1 key copied, 1 overwritten\nexit 0$/);
     await client.put("from/old", "v", { ttlMs });
     assert.match(await epoxy(line), /exit 0$/);
     assert.deepEqual(await names(), ["to/new", "to/old", "to/permanent"]);

@@ -24,13 +24,13 @@ async function served(t, ...keys: string[]) {
 
 test("cp and mv take one key, and say what is in the way", async (t) => {
   const { run, names } = await served(t, "a", "ab", "other");
-  assert.deepEqual(await run("cp a b"), [0, "1 keys copied\n", ""]);
-  assert.deepEqual(await run("cp a b"), [0, "1 keys copied, 1 were there already\n", ""]);
+  assert.deepEqual(await run("cp a b"), [0, "1 key copied\n", ""]);
+  assert.deepEqual(await run("cp a b"), [0, "1 key copied, 1 was there already\n", ""]);
   const [code, stdout, stderr] = await run("mv a other");
   assert.deepEqual([code, stdout], [3, ""]);
   assert.match(stderr, /Give --overwrite .*\n {2}a\n.*no key was moved, because a destination exists/);
   assert.deepEqual((await run("mv a other --if-absent")).slice(0, 2), [0, "0 keys moved\n"]);
-  assert.deepEqual(await run("mv a other --overwrite"), [0, "1 keys moved, 1 overwritten\n", ""]);
+  assert.deepEqual(await run("mv a other --overwrite"), [0, "1 key moved, 1 overwritten\n", ""]);
   assert.match(`${await run("mv a c")}`, /^3,,.*"a" is absent. For a folder, give --prefix/);
   assert.match(`${await run("mv a ab --prefix")}`, /^2,,.*the prefixes overlap/);
   assert.match(`${await run("mv -r a c")}`, /^2,,.*Use --prefix for a folder/s);
@@ -50,7 +50,7 @@ test("--dry-run has a line for each key and the exit code of the move, and chang
     "2 keys would be moved, 1 overwritten",
   ];
   assert.deepEqual([code, stdout, await names()], [3, `${lines.join("\n")}\n`, before]);
-  assert.match(stderr, /^1 keys skipped: .* give --leased.\n {2}a\/with-lease\n$/);
+  assert.match(stderr, /^1 key skipped: .* give --leased.\n {2}a\/with-lease\n$/);
   assert.deepEqual(await run("mv a/ b/ --prefix --overwrite"), [3, "2 keys moved, 1 overwritten\n", stderr]);
   const [, report] = await run("mv a/ b/ --prefix --leased --json");
   assert.deepEqual(JSON.parse(report), { done: 1, overwritten: 0, same: 0, skipped: {}, added: 0, isAtomic: true });
@@ -87,7 +87,7 @@ test("import --prefix puts the prefix before the keys of every format, and check
   const { run, names } = await served(t);
   const lineOf = (key: unknown) => `${JSON.stringify({ key, value: "v!" })}\n`;
   const [, written, warning] = await run("import - --prefix é/", lineOf("a") + lineOf({ base64: "/w==" }) + lineOf(".consul/locks/a"));
-  assert.deepEqual([written, warning.slice(0, 30)], ["2 keys written\n", "1 keys below .consul/ left out"]);
+  assert.deepEqual([written, warning.slice(0, 29)], ["2 keys written\n", "1 key below .consul/ left out"]);
   assert.equal((await run("import - --prefix .consul/locks/", lineOf("a")))[1], "0 keys written\n");
   await run("import - --prefix consul/", '[{"key":"a","flags":0,"value":"dg=="}]');
   await run("import - --prefix /w== --base64", '{"header":{},"kvs":[{"key":"YQ==","mod_revision":2,"value":"dg=="}],"count":1}');
@@ -111,8 +111,8 @@ test("a key with a TTL is no lock, so it moves unasked and keeps its lease", asy
 test("import --prefix overwrites only when it is asked to", async (t) => {
   const { client, run } = await served(t, "p/a");
   const file = '{"key":"a","value":"imported"}\n';
-  assert.equal((await run("import - --prefix p/", file))[1], "0 keys written, 1 were there already\n");
-  assert.equal((await run("import - --prefix p/ --overwrite", file))[1], "1 keys written\n");
+  assert.equal((await run("import - --prefix p/", file))[1], "0 keys written, 1 was there already\n");
+  assert.equal((await run("import - --prefix p/ --overwrite", file))[1], "1 key written\n");
   assert.equal((await client.get("p/a")).value, "imported");
 });
 
@@ -121,7 +121,7 @@ test("a copy warns of a missing slash and of a shared lease, and a refused one s
   await client.put("a/2", "v", { ttlMs: 3_600_000 });
   assert.match(
     (await run("cp a/ c --prefix"))[2],
-    /only one of the two ends with a slash.*\n1 keys with a warning: the destination gets the lease of its source/is,
+    /only one of the two ends with a slash.*\n1 key with a warning: the destination gets the lease of its source/is,
   );
   const [code, stdout] = await run("cp a/2 b/1 --json");
   assert.deepEqual([code, JSON.parse(stdout).done, JSON.parse(stdout).skipped], [3, 0, { exists: { count: 1, keys: ["a/2"] } }]);
@@ -130,11 +130,11 @@ test("a copy warns of a missing slash and of a shared lease, and a refused one s
 test("a likely mistake in a name gets a warning with the remedy, and the command does as it was told", async (t) => {
   const { run, names } = await served(t, "empty/", "old/", "old/a", "a/host", "inst/9/a", "inst/99/a", "user:1");
   for (const [line, expected] of [
-    ["mv old/ new/", /^0,1 keys moved\n,Only the key with the folder's name is moved.* give --prefix/],
-    ["mv empty/ void/", /^0,1 keys moved\n,$/],
-    ["mv a/host archive/ --overwrite", /^0,1 keys moved\n,.*add its name to the destination/],
-    ["mv inst/9 nine --prefix", /^0,2 keys moved\n,1 keys .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/],
-    ["mv user: person: --prefix", /^0,1 keys moved\n,$/],
+    ["mv old/ new/", /^0,1 key moved\n,Only the key with the folder's name is moved.* give --prefix/],
+    ["mv empty/ void/", /^0,1 key moved\n,$/],
+    ["mv a/host archive/ --overwrite", /^0,1 key moved\n,.*add its name to the destination/],
+    ["mv inst/9 nine --prefix", /^0,2 keys moved\n,1 key .*ends within a name.*slash.\n {2}inst\/99\/a to nine9\/a\n$/],
+    ["mv user: person: --prefix", /^0,1 key moved\n,$/],
     ["cp old/* prod/ --prefix", /^0,0 keys copied\n,No key has this prefix. A prefix has no wildcards/],
   ] as const)
     assert.match(`${await run(line)}`, expected);
@@ -149,7 +149,7 @@ test("a copy, a move and their dry runs count the destinations that gain, lose o
     const [code, stdout, stderr] = await run(`${command} a/ b/ --prefix --overwrite --json`);
     const { warnings } = JSON.parse(stdout.trim().split("\n").at(-1));
     assert.deepEqual([code, warnings], [0, { gainsTtl: one("gains"), losesTtl: one("loses"), sharesTtl: one("other") }]);
-    assert.match(stderr, /^1 keys .*a permanent destination gets the TTL.*\n {2}a\/gains to b\/gains\n1 keys .*never expires/);
+    assert.match(stderr, /^1 key .*a permanent destination gets the TTL.*\n {2}a\/gains to b\/gains\n1 key .*never expires/);
   }
 });
 

@@ -36,7 +36,7 @@ const backup = (file: string, ...more: string[]) => runCli(["backup", file, "--a
 test("backup - writes the data to standard output and the summary to standard error", async () => {
   const [plain, json] = await Promise.all([backup("-"), backup("-", "--json")]);
   assert.deepEqual([plain.code, plain.stdout], [0, whole], plain.stderr);
-  assert.match(plain.stderr, /^standard output: 1 keys, deleted ones included, of cluster test .* could not be read back/);
+  assert.match(plain.stderr, /^standard output: 1 key, deleted ones included, of cluster test .* could not be read back/);
   assert.deepEqual([json.stdout, JSON.parse(json.stderr).keys], [whole, 1]);
 });
 
@@ -55,7 +55,7 @@ test("backup follows a symlink, keeps an existing file's mode, and creates a new
   symlinkSync("monday", at("latest"));
   symlinkSync("tuesday", at("next"));
   const [{ stdout, stderr }] = await Promise.all([backup(at("latest")), backup(at("next"))]);
-  assert.match(stdout, /latest: 1 keys/, stderr);
+  assert.match(stdout, /latest: 1 key/, stderr);
   assert.ok(lstatSync(at("latest")).isSymbolicLink() && lstatSync(at("next")).isSymbolicLink());
   assert.deepEqual([readFileSync(at("monday"), "utf8"), readFileSync(at("tuesday"), "utf8")], [whole, whole]);
   const modes = ["monday", "tuesday"].map((name) => statSync(at(name)).mode & 0o777);
@@ -108,5 +108,5 @@ test("restore reads standard input, and says how to decompress a compressed file
   assert.match(cut.stderr, /^epoxy: standard input is corrupt, so nothing of it is used/);
   const { code, stdout, stderr } = await runCli(["restore", "-", "--redis", redis.url], { input });
   assert.equal(code, 0, stderr);
-  assert.match(stdout, /^1 keys, .*the digest fits/);
+  assert.match(stdout, /^1 key, .*the digest fits/);
 });

@@ -67,7 +67,7 @@ test("with a partitioned datacenter", async (t) => {
     );
     assert.deepEqual([plain.code, plain.stdout, strict.code, strict.stdout], [0, early, 4, ""]);
     assert.match(plain.stderr, /This export is stale.*--read linearizable/);
-    assert.deepEqual(local, { code: 0, stdout: early, stderr: "1 keys\n" });
+    assert.deepEqual(local, { code: 0, stdout: early, stderr: "1 key\n" });
   });
 
   await t.test("export works with a server that has no linearizable lists", async (t) => {
@@ -80,6 +80,6 @@ test("with a partitioned datacenter", async (t) => {
 
   await t.test("export warns that an import will skip its keys with a TTL", async () => {
     await runAt([healthy], "put", "trial", "3", "--ttl", "3600");
-    assert.match((await runAt([healthy], "export")).stderr, /^3 keys\n1 keys have a TTL or a lease.*an import skips these keys/);
+    assert.match((await runAt([healthy], "export")).stderr, /^3 keys\n1 key has a TTL or a lease.*an import skips such keys/);
   });
 });

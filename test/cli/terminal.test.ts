@@ -1,4 +1,5 @@
 /** Terminal output: help with examples, suggestions, tables and progress; and the plain output for a pipe. */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,6 +10,7 @@ import { launcher } from "../../cli/package-root.ts";
 import { buildProgram } from "../../cli/program.ts";
 import { createWaitLine } from "../../cli/wait-line.ts";
 import { inJson } from "../../input/json-lines.ts";
+import { quantity } from "../../input/quantity.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 /** Those that do something, with the words that call them. */
@@ -91,6 +93,25 @@ test("escapes control characters in a server's error", async (t) => {
   const stub = await startStub(() => ({ status: 400, body: { error: { code: "badRequest", message: "no\x1b[31mred\x9b" } } }));
   t.after(() => stub.close());
   assert.equal((await runCli(["--api", stub.url, "get", "k"])).stderr, "epoxy: no\\x1b[31mred\\x9b\n");
+});
+
+test("a listing of several pages has one head, and its columns never get narrower", async (t) => {
+  const pages = [["long-key"], [], ["k"]].map((keys) => keys.map((key) => ({ key, version: 1, value: "v" })));
+  const stub = await startStub(() => ({ status: 200, body: { entries: pages.shift(), cursor: pages.length > 0 ? "next" : null } }));
+  t.after(() => stub.close());
+  const { stdout } = await runCli(["--api", stub.url, "list", "--contains", "v"], { isTerminal: true });
+  assert.equal(stdout, "KEY       VERSION  VALUE\nlong-key  1        v\nk         1        v\n");
+});
+
+test("only a count of 1 takes the singular, and its digits are not grouped", () => {
+  assert.deepEqual(
+    [0, 1, 1_001].map((count) => quantity(count, "key")),
+    ["0 keys", "1 key", "1001 keys"],
+  );
+  assert.deepEqual(
+    [1, 2].map((count) => quantity(count, "key was", "keys were")),
+    ["1 key was", "2 keys were"],
+  );
 });
 
 test("progress rewrites one line on a terminal, and prints a line for each update in a pipe", () => {

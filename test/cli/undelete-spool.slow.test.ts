@@ -20,7 +20,7 @@ async function setUp(t) {
       .filter((path) => path.includes(".json"));
   const interrupt = async () => {
     const heal = folder.failAfterOneProposal();
-    assert.match((await run()).stderr, /At least \d+ keys were restored. Run the command again/);
+    assert.match((await run()).stderr, /At least \d+ (key was|keys were) restored. Run the command again/);
     heal();
   };
   return { ...folder, env, run, files, interrupt };
@@ -103,7 +103,7 @@ test("without a writable folder, the command warns and restores from memory; a s
   assert.deepEqual([code, await stored()], [0, values]);
   await client.delete("docs/000");
   const small = await run();
-  assert.match(small.stdout + small.stderr, /^1 keys restored\nThis datacenter's/);
+  assert.match(small.stdout + small.stderr, /^1 key restored\nThis datacenter's/);
 });
 
 test("a corrupt file is named and not quoted", async (t) => {

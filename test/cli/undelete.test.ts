@@ -44,10 +44,10 @@ test("list --deleted shows each key's time, state and value, the newest first, a
 
 test("undelete restores a key or a prefix, and names what it did not restore", async (t) => {
   const { client, run } = await served(t);
-  assert.deepEqual(await run("undelete app/a"), [0, "1 keys restored\n", ""]);
+  assert.deepEqual(await run("undelete app/a"), [0, "1 key restored\n", ""]);
   assert.match((await run("undelete app/a")).join(), /^3,,epoxy: "app\/a" is not restored: it exists/);
   assert.deepEqual(await run("undelete app/ --prefix --since 2999-01-01T00:00Z"), [0, "0 keys restored\n", FUTURE + REACH]);
-  assert.deepEqual(await run("undelete app/ --prefix"), [3, "1 keys restored\n", `not restored: app/leased had a lease\n${REACH}`]);
+  assert.deepEqual(await run("undelete app/ --prefix"), [3, "1 key restored\n", `not restored: app/leased had a lease\n${REACH}`]);
   const { skipped, restored } = JSON.parse((await run("undelete app/ --prefix --json"))[1]);
   assert.deepEqual([skipped, restored], [[{ key: "app/leased", reason: "lease" }], 0]);
   assert.deepEqual(

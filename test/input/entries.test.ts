@@ -84,13 +84,13 @@ test("what cannot be kept is reported, and keys of a lease or session are left o
   const folder = { key: "a/", flags: 0, value: "" };
   const exported = await read(pretty([folder, { key: "a/b", flags: 2 ** 63, value: "MQ==", namespace: "team" }]));
   assert.deepEqual(exported.written, { "a/": "", "a/b": "1" });
-  assert.match(exported.warnings, /^The flags of 1 keys .*\nThe namespaces and partitions of 1 keys .*\n1 folder entries [^\n]*$/);
+  assert.match(exported.warnings, /^The flags of 1 key .*\nThe namespaces and partitions of 1 key .*\n1 folder entry [^\n]*$/);
   const held = await read(compact([{ Key: "lock", Flags: 0, Value: null, Session: "adf4238a" }]));
   assert.deepEqual(held.written, {});
-  assert.match(held.warnings, /^1 keys with a session left out/);
+  assert.match(held.warnings, /^1 key with a session left out/);
   const leased = await read(compact({ header, kvs: [kv("\xff", "1"), { ...kv("b", "2"), lease: 2 ** 62 }], count: 2 }));
   assert.deepEqual(leased.written, { "\xff": "1" });
-  assert.match(leased.warnings, /^1 keys with a lease left out.*\netcd's revisions/);
+  assert.match(leased.warnings, /^1 key with a lease left out.*\netcd's revisions/);
 });
 
 test("values that may be base64 need a format, except in JSON lines", async () => {
@@ -123,7 +123,7 @@ test("pages of etcd may overlap by one key, and are joined with a warning, since
   for (const kvs of [[kv("n", "2")], [kv("m", "1"), kv("n", "2")]]) {
     const { written, warnings } = await read(compact(lacksOne, { header, kvs, count: kvs.length }));
     assert.deepEqual(written, { m: "1", n: "2" });
-    assert.match(warnings, /1 truncated responses are followed by what looks like their next page/);
+    assert.match(warnings, /1 truncated response is followed by what looks like the next page/);
   }
 });
 
@@ -138,7 +138,7 @@ test("a hand-made Consul file may wrap its base64 and omit values", async () => 
   }
   const { written, warnings } = await read(compact(["a/", "a/b"].map((key) => ({ key, flags: 0 }))));
   assert.deepEqual(written, { "a/": "", "a/b": "" });
-  assert.match(warnings, /^1 folder entries .*\n1 keys have no value in the export/);
+  assert.match(warnings, /^1 folder entry .*\n1 key has no value in the export/);
 });
 
 test("the keys of Consul's locks and semaphores are left out", async () => {
@@ -184,8 +184,8 @@ const refused: readonly (readonly [string | Buffer, RegExp, Options?])[] = [
   [compact(truncated), /truncated: etcd reports 4 more keys/],
   [compact(truncated, { header, kvs: [kv("z", "1")], count: 1 }), /truncated: etcd reports 4 more keys/],
   // Other ranges, whose counts happen to fit.
-  [compact(lacksOne, { header, kvs: [kv("a", "1")], count: 1 }), /truncated: etcd reports 1 more keys/],
-  [compact(lacksOne, { header, kvs: [kv("y", "1"), kv("z", "1")], count: 2 }), /truncated: etcd reports 1 more keys/],
+  [compact(lacksOne, { header, kvs: [kv("a", "1")], count: 1 }), /truncated: etcd reports 1 more key/],
+  [compact(lacksOne, { header, kvs: [kv("y", "1"), kv("z", "1")], count: 2 }), /truncated: etcd reports 1 more key/],
   [compact({ header, kvs, count: 4 }, keysOnly), /2 keys have no value.*--keys-only/, { format: "etcd" }],
   [compact(...keysOnly.kvs), /2 keys have no value/],
   [compact({ header, count: 4 }), /only the number of keys/],

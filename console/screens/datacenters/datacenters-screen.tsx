@@ -1,4 +1,5 @@
 /** The members, and changes to them. The URL names the open dialog: `?action=add`, or `?action=remove&id=2`. */
+import { plural } from "../../core/format.ts";
 import "./datacenters.css";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -44,7 +45,7 @@ export function DatacentersScreen({ route }: { readonly route: Route }): JSX.Ele
   return (
     <>
       <PageHeader title="Datacenters" actions={session.may("admin") ? add : undefined}>
-        {tolerance.available} of {tolerance.voters} voters available. {describeTolerance(tolerance)}.
+        {tolerance.available} of {plural(tolerance.voters, "voter")} available. {describeTolerance(tolerance)}.
       </PageHeader>
       <ChangeCard datacenters={datacenters} accepted={accepted} onAccepted={onAccepted} />
       <div class="datacenter-cards">

@@ -1,4 +1,5 @@
 import type { JSX } from "preact";
+import { plural } from "../../core/format.ts";
 import { Badge, Notice } from "../../ui/notice.tsx";
 import { describeTolerance, type Forecast, type Tolerance } from "./tolerance.ts";
 
@@ -24,7 +25,7 @@ function Column({ title, tolerance }: { readonly title: string; readonly toleran
         <Badge tone={spare < 0 ? "bad" : spare === 0 ? "warning" : "good"}>{describeTolerance(tolerance)}</Badge>
       </dd>
       <dd>
-        {available} of {voters} voters available
+        {available} of {plural(voters, "voter")} available
       </dd>
     </div>
   );

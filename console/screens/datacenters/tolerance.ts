@@ -1,4 +1,5 @@
 /** How many more voters may fail, before and after a membership change. */
+import { plural } from "../../core/format.ts";
 import { type Datacenter, isAvailable } from "./datacenters.ts";
 
 type Counted = Pick<Datacenter, "id" | "status" | "votes" | "condition">;
@@ -34,7 +35,7 @@ function warningOf(before: Tolerance, after: Tolerance): Forecast["warning"] {
   if (after.spare < 0)
     return {
       tone: "bad",
-      text: `This change would lose the quorum: ${after.quorum} of ${after.voters} voters would be needed, with only ${after.available} available. The coordinator will not complete it until enough are back. Start or replace the voters that are down first.`,
+      text: `This change would lose the quorum: ${after.quorum} of ${plural(after.voters, "voter")} would be needed, with only ${after.available} available. The coordinator will not complete it until enough are back. Start or replace the voters that are down first.`,
     };
   if (after.spare < before.spare) {
     const consequence = after.spare === 0 ? " Afterwards, the failure of any available voter stops all writes." : "";
@@ -47,5 +48,5 @@ function warningOf(before: Tolerance, after: Tolerance): Forecast["warning"] {
 
 export function describeTolerance({ spare }: Tolerance): string {
   if (spare < 0) return "No quorum";
-  return spare === 0 ? "Tolerates no failure" : `Tolerates ${spare} failure${spare === 1 ? "" : "s"}`;
+  return spare === 0 ? "Tolerates no failure" : `Tolerates ${plural(spare, "failure")}`;
 }

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { KeysPage } from "../../../server/console/keys-page.ts";
-import { formatCount, plural } from "../../core/format.ts";
+import { plural } from "../../core/format.ts";
 import { hrefOf } from "../../core/router.ts";
 import { useSession } from "../../core/session.ts";
 import { useLoad } from "../../core/use-load.ts";
@@ -29,7 +29,7 @@ export function Search({ place, trail }: ListingProps): JSX.Element {
     <>
       <div class="card-header">
         <p role="status" aria-busy={isRunning}>
-          {state} {plural(found.rows.length, "key")} among {formatCount(found.scanned)} {place.contains === "" ? "names" : "values"}.
+          {state} {plural(found.rows.length, "key")} among {plural(found.scanned, place.contains === "" ? "name" : "value")}.
         </p>
         <div class="actions">
           {!isComplete && (

@@ -1,6 +1,8 @@
 /** The export that the command and the console share. */
+
 import { createCopyFilter } from "../../../input/consul-entries.ts";
 import { exportLines } from "../../../input/json-lines.ts";
+import { quantity } from "../../../input/quantity.ts";
 import type { Client, FullClient, ListOptions } from "../client.ts";
 import { RequestError } from "../core/errors.ts";
 import type { KeyResponse, ListResponse } from "../core/types.ts";
@@ -72,6 +74,6 @@ async function exportPages(
     leased += entries.filter(({ lease }) => lease !== undefined).length;
     await onPage(exportLines(entries), keys);
   }
-  const withoutTtl = `${leased} keys have a TTL or a lease. An export does not record TTLs, and an import skips these keys. To import one without a TTL, take "lease" out of its line.`;
+  const withoutTtl = `${quantity(leased, "key has", "keys have")} a TTL or a lease. An export does not record TTLs, and an import skips such keys. To import one without a TTL, take "lease" out of its line.`;
   return { keys, warnings: [...(leased > 0 ? [withoutTtl] : []), ...copies.warnings()] };
 }

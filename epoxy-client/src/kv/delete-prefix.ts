@@ -1,4 +1,5 @@
 /** Deletes all keys with a prefix. No request of a call can delete a key that was written after the call returned. */
+import { quantity } from "../../../input/quantity.ts";
 import { type Bytes, queryOf, toBytes, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened, OutcomeUnknown, RequestError } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
@@ -72,6 +73,6 @@ async function listAndDelete(invoke: Invoke, page: Page, options: CallOptions): 
 function withCount(error: RequestError, deleted: number): RequestError {
   const Failure = error instanceof NothingHappened && deleted === 0 ? NothingHappened : OutcomeUnknown;
   const { code, status, endpoint, answer } = error;
-  const message = `${error.message}. ${deleted} keys were deleted before`;
+  const message = `${error.message}. ${quantity(deleted, "key was", "keys were")} deleted before`;
   return new Failure({ code, message, status, endpoint, answer, details: { ...error.details, deleted } }, { cause: error });
 }

@@ -100,6 +100,6 @@ async function withLease(readKey: Operations["readKey"], key: Bytes | WireBytes,
 }
 
 function attemptsExhausted({ code, status, endpoint, details, answer }: NothingHappened, attempts: number): NothingHappened {
-  const message = `other clients changed the key during each of ${attempts} attempts: nothing was written, so try again`;
+  const message = `other clients changed the key during ${attempts === 1 ? "the only attempt" : `each of ${attempts} attempts`}: nothing was written, so try again`;
   return new NothingHappened({ code, message, status, endpoint, details, answer });
 }

@@ -1,4 +1,5 @@
 /** Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's change stream. */
+import { quantity } from "../../../input/quantity.ts";
 import { fromWire, lengthOf, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened, type RequestError } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
@@ -118,7 +119,7 @@ function sizeOf({ key, value }: KeyResponse): number {
 }
 
 function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): NothingHappened {
-  const message = `the snapshot of ${JSON.stringify(toWire(prefix))} exceeds the client's memory limit of ${maxBytes} bytes after ${keys} keys: read a narrower prefix, take a backup, or raise maxBytes of client.snapshot`;
+  const message = `the snapshot of ${JSON.stringify(toWire(prefix))} exceeds the client's memory limit of ${maxBytes} bytes after ${quantity(keys, "key")}: read a narrower prefix, take a backup, or raise maxBytes of client.snapshot`;
   return new NothingHappened({ code: "tooLarge", message, status: null, endpoint: "", details: { maxBytes } });
 }
 

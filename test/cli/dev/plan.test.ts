@@ -92,7 +92,7 @@ describe("regions", () => {
   test("of added datacenters are the stored ones, the next unused ones, or those in the list", () => {
     assert.deepEqual(parseRegions("CA,VA", 2, ["JP", null]), ["CA", "VA", "JP", "EU"]);
     assert.deepEqual(parseRegions("CA,VA,OR", 2, ["JP"]), ["CA", "VA", "OR"]);
-    assert.throws(() => parseRegions("CA", 2, ["JP"]), /1 regions for 3 datacenters/);
+    assert.throws(() => parseRegions("CA", 2, ["JP"]), /1 region for 3 datacenters/);
     assert.equal(nextRegion([...names, "CA"]), "VA");
   });
 

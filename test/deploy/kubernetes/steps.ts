@@ -194,7 +194,7 @@ async function upgrade(at: Workstation): Promise<void> {
 
 async function backUp(at: Workstation): Promise<void> {
   await at.play("Back up");
-  assert.match(await at.run("kubectl --context paris logs job/first-backup"), /epoxy-\d{8}T\d{6}Z\.backup: \d+ keys/);
+  assert.match(await at.run("kubectl --context paris logs job/first-backup"), /epoxy-\d{8}T\d{6}Z\.backup: \d+ keys?/);
   await at.run("epoxy put after-the-backup lost");
 }
 

@@ -29,7 +29,7 @@ test("the console shows Consul's flags and lock, keeps the current holder, and c
     `URL.createObjectURL = (blob) => { globalThis.saved = blob; return ""; }; HTMLAnchorElement.prototype.click = () => {}`,
   );
   await shown.press("Export");
-  await shown.confirm("Download", "The Consul locks of 1 keys are not copied");
+  await shown.confirm("Download", "The Consul locks of 1 key are not copied");
   assert.deepEqual(JSON.parse(await page.evaluate("saved.text()")), { key: "leader", value: stored("zürich", FLAGS, 1, null) });
   await shown.checkLooks("consul-keys");
 
