@@ -10,7 +10,7 @@ import { createInFlight } from "./core/in-flight.ts";
 import { createPauseDetector } from "./core/pauses.ts";
 import { createProgressCache } from "./core/progress-cache.ts";
 import { createReadiness } from "./core/readiness.ts";
-import { shareScans } from "./core/shared-scan.ts";
+import { singleFlight } from "./core/single-flight.ts";
 import { createUnexecuted } from "./core/unexecuted.ts";
 import { createVotingGuard } from "./core/voting-guard.ts";
 import { createWaiters } from "./core/waiters.ts";
@@ -60,7 +60,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     progress: createProgressCache(executed),
     blocked,
     unexecuted: createUnexecuted({ ...ports, identity, executed, blocked }),
-    scanOpen: shareScans(() => allOpen(ctx)),
+    scanOpen: singleFlight(() => allOpen(ctx)),
     queueExecution: createExecutionQueue((ids) => execute(ctx, ids)),
   };
   return ctx;

@@ -1,7 +1,9 @@
 /** The time and the deleted values of a change, for undelete (spec/KEYS.md, "Deleted values"). They must never make an execution fail. */
+
 import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
-import type { Change, DeletedState, Key, KeyState, View, Write } from "../../protocol/types.ts";
+import { overlay } from "../../protocol/overlay.ts";
+import type { Change, DeletedState, Key, View, Write } from "../../protocol/types.ts";
 import { changeWeight } from "../../protocol/wire/weight.ts";
 
 /** A deleted key, with the version of its tombstone. */
@@ -18,19 +20,19 @@ const NONE: readonly DeletedState[] = [];
 export function withDeleted(before: View, changes: readonly Change[], wallMs: number, limits: Limits): Change[] {
   if (!changes.some(({ writes }) => writes.some(isDelete)))
     return changes.map((change) => ({ ...change, details: { atMs: proposedMs(before, change, wallMs), deleted: NONE } }));
-  const latest = new Map<string, KeyState | null>();
+  const latest = overlay(before);
   let bytesLeft = changes.reduce((left, change) => left - changeWeight(change), limits.encodedBytesMax);
   return changes.map((change) => {
     const deleted: DeletedState[] = [];
     for (const write of change.writes) {
       if (write.kind !== "value") continue;
       if (isDelete(write)) {
-        const { value = null, lease = null } = (latest.has(write.id) ? latest.get(write.id) : before.get("value", write.id)) ?? {};
+        const { value = null, lease = null } = latest.get("value", write.id) ?? {};
         const isKept = value !== null && change.previous === undefined && value.length <= bytesLeft;
         if (isKept) bytesLeft -= value.length;
         deleted.push({ value: isKept ? value : null, lease });
       }
-      latest.set(write.id, write.record);
+      latest.put(write);
     }
     return { ...change, details: { atMs: proposedMs(before, change, wallMs), deleted } };
   });

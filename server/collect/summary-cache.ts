@@ -1,5 +1,5 @@
 /** Summarizes ranges of keys from cached blocks, which the change stream invalidates (spec/CONSUL.md step 6a). */
-import { shareScans } from "../../proposals/core/shared-scan.ts";
+import { singleFlight } from "../../proposals/core/single-flight.ts";
 import { createSemaphore } from "../../proposals/semaphore.ts";
 import { parsePosition } from "../../proposals/store/change-stream.ts";
 import { streamName } from "../changes/search.ts";
@@ -35,7 +35,7 @@ export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_
   const mutex = createSemaphore(1);
   const exclusively = <T>(work: () => Promise<T>): Promise<T> => mutex.acquire(1).then((release) => work().finally(release));
   const invalidate = createInvalidator(deps, blocks);
-  const catchUp = shareScans(() => exclusively(invalidate));
+  const catchUp = singleFlight(() => exclusively(invalidate));
   let usedMs = 0;
   let cancelTimer: (() => void) | null = null;
   let isClosed = false;

@@ -1,13 +1,13 @@
 /** Linearizable reads at a lagging replica must leave its store the time to catch up. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { shareScans } from "../../proposals/core/shared-scan.ts";
+import { singleFlight } from "../../proposals/core/single-flight.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { formed, set } from "../support/virtual-cluster.ts";
 
 test("PROPOSAL 61b: no caller joins a scan that has begun, or gets its failure", async () => {
   let begun = 0;
-  const scan = shareScans(async () => {
+  const scan = singleFlight(async () => {
     const number = ++begun;
     await virtualClock.sleep(10);
     if (number === 1) throw new Error("lost");
