@@ -1,6 +1,6 @@
 /** Shows and copies what the Consul gateway has stored, in the JSON form of the API (spec/CONSUL.md steps 1 and 2). It also runs in browsers. */
 
-import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, encodeConsulValue } from "./consul-value.ts";
+import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, encodeConsulValue, LOCKS, ROOT_FENCE, SESSIONS } from "./consul-value.ts";
 import { CONSUL_LOCK_FLAGS, type EntryBytes } from "./entry-formats.ts";
 import { quantity } from "./quantity.ts";
 
@@ -30,14 +30,18 @@ export function isConsulLock(consul: ConsulValue | null): boolean {
   return consul !== null && (consul.session !== null || CONSUL_LOCK_FLAGS.includes(consul.flags));
 }
 
-/** The names of the gateway's records. Other keys below its prefix are a user's own. */
-const RECORD_NAME = /^(locks\/|sessions\/[0-9a-f-]{36}$|fence(\/[0-9a-f]{8})?$)/;
+/** The prefix of each kind of the gateway's records, and the rest of its name. Other keys below `.consul/` are a user's own. */
+const RECORD_NAMES = [
+  [LOCKS, /^/],
+  [SESSIONS, /^[0-9a-f-]{36}$/],
+  [ROOT_FENCE, /^(\/[0-9a-f]{8})?$/],
+] as const;
 /** Longer than the base64 of every record's key, except that of a lock. */
 const RECORD_BASE64_MAX = 80;
 
 export function isConsulRecord(key: EntryBytes): boolean {
   const start = typeof key === "string" ? key : atob(key.base64.slice(0, RECORD_BASE64_MAX));
-  return start.startsWith(CONSUL_PREFIX) && RECORD_NAME.test(start.slice(CONSUL_PREFIX.length));
+  return RECORD_NAMES.some(([prefix, rest]) => start.startsWith(prefix) && rest.test(start.slice(prefix.length)));
 }
 
 export type CopyFilter = {

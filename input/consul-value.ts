@@ -2,6 +2,9 @@
 
 /** The prefix of the gateway's own records. */
 export const CONSUL_PREFIX = ".consul/";
+export const SESSIONS = `${CONSUL_PREFIX}sessions/`;
+export const LOCKS = `${CONSUL_PREFIX}locks/`;
+export const ROOT_FENCE = `${CONSUL_PREFIX}fence`;
 
 export type ConsulValue = {
   readonly value: Uint8Array;

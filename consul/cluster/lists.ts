@@ -71,10 +71,11 @@ export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing):
   try {
     for await (const page of listPages(epoxy, prefix, listing)) {
       const kept = page.entries.filter(({ key }) => sampler.accept(key));
-      bytes += sizeOf(kept);
+      const keptBytes = sizeOf(kept);
+      bytes += keptBytes;
       if (bytes > LIST_BYTES_MAX)
         throw new Refusal(413, `The list of ${quote(prefix)} is too large: read longer prefixes, or list its keys with a separator`);
-      reservation.add(kept, sizeOf(kept));
+      reservation.add(kept, keptBytes);
       entries.push(...kept);
       summary = addSummaries(summary, page.summary);
       streams.add(page.stream);

@@ -1,10 +1,10 @@
 /** Linearizable reads that show no lock of a session that ended before they began (spec/CONSUL.md step 12b). */
+import { pagesOf } from "../rules/limits.ts";
 import { type Holding, holdingsOf, itemOf, LOCKS, SESSIONS, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy, ReadMode } from "./epoxy.ts";
 import { listWhole } from "./lists.ts";
 import type { LockIndex } from "./lock-index.ts";
-import { pagesOf } from "./reaper.ts";
 import type { ReadSnapshot, Selection, Snapshot } from "./snapshots.ts";
 import { releaseLock } from "./transact.ts";
 

@@ -1,6 +1,7 @@
 /** Releases the locks of ended sessions, and times their lock-delays (spec/CONSUL.md steps 12 and 13). Every gateway does both. */
+
 import type { Logger } from "../../proposals/ports.ts";
-import { OPERATIONS_MAX } from "../rules/limits.ts";
+import { pagesOf } from "../rules/limits.ts";
 import { LOCKS, lockOf, type Stored } from "../rules/records.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy } from "./epoxy.ts";
@@ -54,8 +55,4 @@ export function createReaper(epoxy: Epoxy, changes: Changes, index: LockIndex, l
     for (const page of pagesOf([...index.delayed])) await timeDelays(page);
   };
   return { release, run: () => Promise.all([repeat(releaseEnded), repeat(timeAllDelays)]) };
-}
-
-export function* pagesOf<T>(items: readonly T[]): Generator<T[]> {
-  for (let at = 0; at < items.length; at += OPERATIONS_MAX) yield items.slice(at, at + OPERATIONS_MAX);
 }

@@ -1,5 +1,5 @@
 /** What a request of Consul's API names, for the audit log. */
-import type { AuditDetails, AuditedOperation, AuditedRequest } from "../../server/http/audit.ts";
+import { type AuditDetails, type AuditedOperation, type AuditedRequest, actionOf } from "../../server/http/audit.ts";
 import type { Operation } from "../rules/verbs.ts";
 import { parametersOf, restOf } from "./request.ts";
 
@@ -9,7 +9,7 @@ export function describeRequest({ originalUrl, params }: AuditedRequest, { metho
   const rest = restOf({ params: params ?? {} });
   if (!route.startsWith("/v1/kv")) return SESSION_ID.test(rest) ? { target: rest } : {};
   const parameters = parametersOf({ url: originalUrl });
-  const action = { PUT: "set", DELETE: "delete" }[method] ?? "get";
+  const action = actionOf(method);
   const isPrefix = (action !== "set" && parameters.has("recurse")) || (action === "get" && parameters.has("keys"));
   return isPrefix ? { prefix: bytesOf(rest) } : { keys: [{ key: bytesOf(rest), action }] };
 }

@@ -18,3 +18,8 @@ export const IN_FLIGHT_MAX = { reads: 16_384, writes: 1_024 };
 /** The limits that an operator can change. `sessions` counts those of the whole cluster. */
 export type Capacity = { readonly blockedQueries: number; readonly sessions: number };
 export const DEFAULT_CAPACITY: Capacity = { blockedQueries: 10_000, sessions: 10_000 };
+
+/** Splits the items into pages that each fit into one transaction. */
+export function* pagesOf<T>(items: readonly T[]): Generator<T[]> {
+  for (let at = 0; at < items.length; at += OPERATIONS_MAX) yield items.slice(at, at + OPERATIONS_MAX);
+}

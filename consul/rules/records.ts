@@ -1,10 +1,9 @@
 /** The gateway's records below `.consul/`, and how a stored key appears to a Consul client (spec/CONSUL.md steps 1 and 2). */
 import { fromWire, type WireBytes } from "../../epoxy-client/src/core/bytes.ts";
-import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue } from "../../input/consul-value.ts";
+import { CONSUL_PREFIX, type ConsulValue, decodeConsulValue, LOCKS, ROOT_FENCE, SESSIONS } from "../../input/consul-value.ts";
 
-export const SESSIONS = `${CONSUL_PREFIX}sessions/`;
-export const LOCKS = `${CONSUL_PREFIX}locks/`;
-export const ROOT_FENCE = `${CONSUL_PREFIX}fence`;
+export { LOCKS, ROOT_FENCE, SESSIONS };
+
 const FENCE_BYTES = 4;
 /** About what an entry takes in memory beside its key and value. */
 const ENTRY_BYTES = 128;

@@ -78,6 +78,11 @@ declare module "fastify" {
   }
 }
 
+/** What a request with this method does to the key that it names. */
+export function actionOf(method: string): string {
+  return { PUT: "set", DELETE: "delete" }[method] ?? "get";
+}
+
 /** Routes are audited by their method and scope, so a new one need not opt in. Call it before any hook that may refuse a request. */
 export function addAudit(app: FastifyInstance, audit: Audit): void {
   app.decorateRequest("audit");

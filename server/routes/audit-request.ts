@@ -1,7 +1,7 @@
 /** What a request names, for the audit log. The request may be malformed, or denied before its body is read. */
 import { fixedLimits } from "../../protocol/limits.ts";
 import { MEMBER_NAME } from "../../protocol/parse-member.ts";
-import type { AuditDetails, AuditedOperation, AuditedRequest } from "../http/audit.ts";
+import { type AuditDetails, type AuditedOperation, type AuditedRequest, actionOf } from "../http/audit.ts";
 import { ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { percentDecode } from "../http/json.ts";
 import { keyOfUrl } from "./kv.ts";
@@ -18,7 +18,7 @@ export function describeRequest(request: AuditedRequest, operation: AuditedOpera
 
 function keysOf({ originalUrl: url, permissions }: AuditedRequest, { method, route }: AuditedOperation): AuditDetails {
   try {
-    const action = { PUT: "set", DELETE: "delete" }[method] ?? "get";
+    const action = actionOf(method);
     if (route === ONE_KEY_ROUTE) return { keys: [{ key: keyOfUrl(url), action }] };
     // Some routes that write ignore their query, which must not put other keys into the log.
     if (method !== "GET" && route !== "/v1/kv") return {};

@@ -10,8 +10,8 @@ import { NothingHappened } from "../core/errors.ts";
 import { checkOptions, type Names } from "../core/options.ts";
 import type { Runtime } from "../core/runtime.ts";
 import { onAbort } from "../core/waiting.ts";
-import { jsonWith } from "../transport/outcome.ts";
-import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall } from "./commands.ts";
+import { type Call, jsonWith } from "../transport/outcome.ts";
+import { type CallOptions, callNames, callOptionsOf, type Invoke, jsonBody, keyedCall, type WriteOptions } from "./commands.ts";
 
 export type LeaseOptions = CallOptions & {
   /** How long the lease lasts without a renewal, from 2,000 to 604,800,000 (7 days). Default: 15,000. */
@@ -92,10 +92,6 @@ type Needs = {
 };
 
 export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, runtime }: Needs) {
-  const grant = (ttlMs: number, options: CallOptions) => {
-    const call = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<Granted>("id") }, options);
-    return invoke({ ...call, canMultiplex: false });
-  };
   /** false: the lease has expired or was revoked. */
   const renew = async (id: string, options: CallOptions): Promise<boolean> => {
     const take = jsonWith<{ ttlMs: number }>("ttlMs");
@@ -131,7 +127,7 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
     const keeper = { renew, end: (id: string, given: CallOptions) => end(invokeRelease, id, given), closed, runtime };
     for (;;) {
       const sinceGrantMs = runtime.stopwatch();
-      const granted = await grant(ttlMs, { timeoutMs: timeoutMs - passedMs(), signal });
+      const granted = await invoke(grantCall<Granted>({ ttlMs }, { timeoutMs: timeoutMs - passedMs(), signal }));
       if (sinceGrantMs() < ttlMs / 3) return keep(granted, sinceGrantMs, keeper);
       // The response was slow, so the lease may have expired meanwhile.
       const sinceRenewalMs = runtime.stopwatch();
@@ -176,6 +172,11 @@ export function createLeases({ invoke, invokeRelease, closed, timeoutDefaultMs, 
 
 type Request = (id: string, options: CallOptions) => Promise<boolean>;
 type Keeper = Pick<Needs, "closed" | "runtime"> & { readonly renew: Request; readonly end: Request };
+
+export function grantCall<T extends { readonly id: string }>(body: object, options: WriteOptions): Call<T> {
+  const call = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<T>("id") }, options);
+  return { ...call, canMultiplex: false };
+}
 
 /** @param sinceSentMs the time since the grant or renewal that started the current TTL was sent */
 function keep(granted: Granted, sinceSentMs: () => number, { renew, end, closed, runtime }: Keeper): KeptLease {

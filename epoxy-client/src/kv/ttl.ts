@@ -13,8 +13,8 @@ import { NothingHappened, OutcomeUnknown } from "../core/errors.ts";
 import type { WriteResponse } from "../core/types.ts";
 import { type Call, jsonWith } from "../transport/outcome.ts";
 import { call, remember, stillUnknown, type Transport } from "../transport/transport.ts";
-import { type CallOptions, callOptionsOf, jsonBody, keyedCall, type LeaseOption, type WriteOptions } from "./commands.ts";
-import type { RevokeOptions } from "./leases.ts";
+import { type CallOptions, callOptionsOf, type LeaseOption, type WriteOptions } from "./commands.ts";
+import { grantCall, type RevokeOptions } from "./leases.ts";
 
 export type TtlOption = {
   /** The key is deleted after this time, from 2,000 to 604,800,000 (7 days). It gets a lease of its own, so `lease` must be absent. */
@@ -97,7 +97,7 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   );
   for (let generation = 0; ; generation++) {
     const grant = (replaces?: string): Call<Granted> =>
-      grantCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
+      grantForKeyCall(what.ttlMs, replaces, { ...left(), idempotencyKey: derived?.(`lease-${generation}`) });
     // LEASES 29b. Only a server that gives such a reason for a refusal knows `replaces`.
     const atLimit = async (error: unknown): Promise<Granted> => {
       if (!(error instanceof NothingHappened) || !leaseLimits.includes(error.details["reason"])) throw error;
@@ -126,11 +126,8 @@ async function writeGenerations(transport: Transport, leases: Leases, what: TtlW
   }
 }
 
-function grantCall(ttlMs: number, replaces: string | undefined, options: WriteOptions): Call<Granted> {
-  const withBody = (body: object) => {
-    const request = { method: "POST", path: "/v1/leases", ...jsonBody(body), take: jsonWith<Granted>("id") } as const;
-    return { ...keyedCall(request, options), canMultiplex: false };
-  };
+function grantForKeyCall(ttlMs: number, replaces: string | undefined, options: WriteOptions): Call<Granted> {
+  const withBody = (body: object) => grantCall<Granted>(body, options);
   return { ...withBody({ ttlMs, forKey: true, replaces }), without: { option: "forKey", call: () => withBody({ ttlMs }) } };
 }
 
