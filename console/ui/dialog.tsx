@@ -1,13 +1,16 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useId, useLayoutEffect, useRef } from "preact/hooks";
 
+type Submit = { readonly label: string; readonly isDanger?: boolean; readonly isDisabled?: boolean; readonly isBusy?: boolean };
 type Props = {
   readonly title: string;
   onClose(): void;
   /** While work is in progress: replaces `onClose`, and the closing button says "Stop". */
   readonly onStop?: (() => void) | false;
-  /** Called for the submit button among `actions`, and for Enter in a field. */
+  /** Called for the submit button, and for Enter in a field. */
   onSubmit?(): void;
+  /** The submit button, unless `actions` has it. */
+  readonly submit?: Submit;
   /** The buttons after the one that closes the dialog. */
   readonly actions?: ComponentChildren;
   readonly closeLabel?: string;
@@ -16,7 +19,17 @@ type Props = {
 };
 
 /** A modal dialog that is open while it is rendered. The browser keeps the focus inside, and gives it back afterwards. */
-export function Dialog({ title, onClose, onStop, onSubmit, actions, closeLabel = "Cancel", isWide = false, children }: Props): JSX.Element {
+export function Dialog({
+  title,
+  onClose,
+  onStop,
+  onSubmit,
+  submit,
+  actions,
+  closeLabel = "Cancel",
+  isWide = false,
+  children,
+}: Props): JSX.Element {
   const element = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   useLayoutEffect(() => {
@@ -38,14 +51,14 @@ export function Dialog({ title, onClose, onStop, onSubmit, actions, closeLabel =
     if (event.repeat && event.key === "Enter" && event.target === submitter.current) event.preventDefault();
   };
   const close = onStop || onClose;
-  const submit = (event: Event): void => {
+  const handleSubmit = (event: Event): void => {
     event.preventDefault();
     submitter.current = document.activeElement;
     onSubmit?.();
   };
   return (
     <dialog ref={element} class={isWide ? "wide" : undefined} aria-labelledby={titleId} onCancel={close}>
-      <form onSubmit={submit} onKeyDown={ignoreRepeat}>
+      <form onSubmit={handleSubmit} onKeyDown={ignoreRepeat}>
         <h2 id={titleId}>{title}</h2>
         {children}
         <div class="actions">
@@ -53,6 +66,11 @@ export function Dialog({ title, onClose, onStop, onSubmit, actions, closeLabel =
             {onStop ? "Stop" : closeLabel}
           </button>
           {actions}
+          {submit && (
+            <button type="submit" class={submit.isDanger ? "danger" : "primary"} aria-busy={submit.isBusy} disabled={submit.isDisabled}>
+              {submit.label}
+            </button>
+          )}
         </div>
       </form>
     </dialog>

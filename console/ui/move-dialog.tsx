@@ -71,14 +71,14 @@ export function MoveDialog({ from, isPrefix, onClose, onDone }: Props): JSX.Elem
     );
   const isWriting = isBusy && preview !== null;
   const canProceed = preview === null || (preview.done > 0 && !isRefused(move, preview));
-  const submit = (
-    <button type="submit" class="primary" aria-busy={isBusy} disabled={isWriting || !canProceed}>
-      {preview === null ? "Preview" : `${verb} ${plural(preview.done, "key")}`}
-    </button>
-  );
+  const submit = {
+    label: preview === null ? "Preview" : `${verb} ${plural(preview.done, "key")}`,
+    isDisabled: isWriting || !canProceed,
+    isBusy,
+  };
   const stop = (): void => onDone(`Stopped after at least ${plural(keysSeen, "key")}. A request in flight may still be applied.`);
   return (
-    <Dialog title={title} onClose={onClose} onStop={isWriting && stop} onSubmit={() => canProceed && run(proceed)} actions={submit}>
+    <Dialog title={title} onClose={onClose} onStop={isWriting && stop} onSubmit={() => canProceed && run(proceed)} submit={submit}>
       <p>
         From <span class="bytes">{labelOf(from, 300)}</span>
       </p>

@@ -30,13 +30,9 @@ export function UndeleteDialog({ row: { key, version, previous, deleted }, onClo
     if (result?.ok !== true) throw new Error("the key has changed since this delete, so nothing was written: open it to see its state");
     onDone();
   };
-  const submit = (
-    <button type="submit" class="primary" disabled={isBusy}>
-      Undelete
-    </button>
-  );
+  const submit = { label: "Undelete", isDisabled: isBusy };
   return (
-    <Dialog title="Undelete a key" onClose={onClose} onSubmit={() => run(restore)} actions={submit}>
+    <Dialog title="Undelete a key" onClose={onClose} onSubmit={() => run(restore)} submit={submit}>
       <p>
         Writes the deleted value to <span class="bytes">{labelOf(key)}</span>, if the key is still absent at version {version}.
       </p>

@@ -130,13 +130,9 @@ function CancelDialog({ generation, onAccepted, onClose }: CancelProps): JSX.Ele
       onAccepted(await client.cancelReconfiguration(generation));
       onClose();
     });
-  const button = (
-    <button type="submit" class="danger" disabled={action.isBusy}>
-      Cancel the change
-    </button>
-  );
+  const button = { label: "Cancel the change", isDanger: true, isDisabled: action.isBusy };
   return (
-    <Dialog title="Cancel the membership change" closeLabel="Let it continue" onClose={onClose} onSubmit={submit} actions={button}>
+    <Dialog title="Cancel the membership change" closeLabel="Let it continue" onClose={onClose} onSubmit={submit} submit={button}>
       <p>Datacenters that vote now stay. Those that are still joining are removed, and need an empty store before they are added again.</p>
       <ErrorNotice error={action.error} />
     </Dialog>

@@ -27,13 +27,9 @@ export function RemoveDialog({ target, datacenters, onAccepted, onClose }: Props
   const submit = (): void => {
     if (isConfirmed) action.run(async () => onAccepted(await client.removeReplica(target.id)));
   };
-  const button = (
-    <button type="submit" class="danger" disabled={!isConfirmed || action.isBusy}>
-      Remove {target.name}
-    </button>
-  );
+  const button = { label: `Remove ${target.name}`, isDanger: true, isDisabled: !isConfirmed || action.isBusy };
   return (
-    <Dialog title={`Remove ${target.name}`} onClose={onClose} onSubmit={submit} actions={button}>
+    <Dialog title={`Remove ${target.name}`} onClose={onClose} onSubmit={submit} submit={button}>
       <p class="muted">
         It can come back only with an empty store. It keeps its data, the peer secret and the tokens, so rotate those unless you still
         control its machines.

@@ -28,13 +28,9 @@ export function UpgradeDialog({ format, onClose, onUpgraded }: Props): JSX.Eleme
       reload();
       onClose();
     });
-  const button = (
-    <button type="submit" class="danger" disabled={!isReady || isBusy}>
-      {isBusy ? "Upgrading…" : "Upgrade"}
-    </button>
-  );
+  const button = { label: isBusy ? "Upgrading…" : "Upgrade", isDanger: true, isDisabled: !isReady || isBusy };
   return (
-    <Dialog title={`Upgrade to format ${format}`} onClose={onClose} onSubmit={upgrade} actions={button}>
+    <Dialog title={`Upgrade to format ${format}`} onClose={onClose} onSubmit={upgrade} submit={button}>
       <ul class="upgrade-checks">
         {checks.map(({ id, ok, text }) => (
           <li key={id}>

@@ -105,13 +105,9 @@ function Tools({ draft, isJson, run, onEdit, onReplace }: ToolsProps): JSX.Eleme
 }
 
 function DiscardDialog({ onClose, onDiscard }: { onClose(): void; onDiscard(): void }): JSX.Element {
-  const discard = (
-    <button type="submit" class="danger">
-      Discard
-    </button>
-  );
+  const discard = { label: "Discard", isDanger: true };
   return (
-    <Dialog title="Discard your draft?" closeLabel="Keep editing" onClose={onClose} onSubmit={onDiscard} actions={discard}>
+    <Dialog title="Discard your draft?" closeLabel="Keep editing" onClose={onClose} onSubmit={onDiscard} submit={discard}>
       <p>The text in the editor will be lost.</p>
     </Dialog>
   );

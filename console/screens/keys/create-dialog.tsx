@@ -28,13 +28,9 @@ export function CreateDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
       </>,
     );
   };
-  const submit = (
-    <button type="submit" class="primary" disabled={isBusy}>
-      Create
-    </button>
-  );
+  const submit = { label: "Create", isDisabled: isBusy };
   return (
-    <Dialog title="Create a key" onClose={onClose} onSubmit={() => run(create)} actions={submit}>
+    <Dialog title="Create a key" onClose={onClose} onSubmit={() => run(create)} submit={submit}>
       <label class="field">
         Key
         <input class="bytes" required autocomplete="off" autocapitalize="off" value={key} onInput={(e) => setKey(e.currentTarget.value)} />

@@ -43,14 +43,10 @@ export function DeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     const kept = skipped === 0 ? "" : ` Kept ${plural(skipped, "key")} that other clients wrote meanwhile.`;
     onDone(`Deleted ${plural(total, "key")}.${kept}`);
   };
-  const submit = (
-    <button type="submit" class="danger" disabled={!isConfirmed || isBusy}>
-      Delete
-    </button>
-  );
+  const submit = { label: "Delete", isDanger: true, isDisabled: !isConfirmed || isBusy };
   const stop = (): void => onDone(`Stopped after at least ${plural(deleted, "key")}. A request in flight may still delete more.`);
   return (
-    <Dialog title="Delete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => isConfirmed && run(remove)} actions={submit}>
+    <Dialog title="Delete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => isConfirmed && run(remove)} submit={submit}>
       {count.error === null && (
         <Notice tone={count.data ? "warning" : "neutral"}>
           {count.data === undefined ? `Counting… ${plural(counted, "key")} so far` : <strong>{plural(count.data, "key")}</strong>} with the

@@ -40,13 +40,9 @@ export function ExportDialog({ prefix, onClose, onDone }: PrefixDialogProps): JS
     if (stale !== null) setWarning(`${stale} ${summary}`);
     else onDone(summary);
   };
-  const submit = (
-    <button type="submit" class="primary" disabled={isBusy}>
-      Download
-    </button>
-  );
+  const submit = { label: "Download", isDisabled: isBusy };
   return (
-    <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} actions={submit}>
+    <Dialog title="Export keys" onClose={onClose} onSubmit={() => run(download)} submit={submit}>
       <p>
         Saves all keys{prefix !== "" && " with the prefix "}
         <span class="bytes">{labelOf(prefix)}</span> as JSON lines. It is not a snapshot: keys that are written meanwhile may be missing.

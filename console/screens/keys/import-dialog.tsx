@@ -68,18 +68,17 @@ export function ImportDialog({ onClose, onDone }: PrefixDialogProps): JSX.Elemen
       );
   };
   const progress = `${formatCount(done)} of ${plural(entries.length, "key")}`;
-  const submit = (
-    <button type="submit" class="primary" disabled={entries.length === 0 || isBusy}>
-      {entries.length === 0 ? "Import" : `Import ${plural(entries.length, "key")}`}
-    </button>
-  );
+  const submit = {
+    label: entries.length === 0 ? "Import" : `Import ${plural(entries.length, "key")}`,
+    isDisabled: entries.length === 0 || isBusy,
+  };
   return (
     <Dialog
       title="Import keys"
       onClose={onClose}
       onStop={isBusy && (() => onDone(`Stopped after ${progress}. A request in flight may still write more.`))}
       onSubmit={() => entries.length > 0 && run(write)}
-      actions={submit}
+      submit={submit}
     >
       <p class="muted">
         An export of Epoxy, Consul or etcd, plain or gzipped, with up to {formatBytes(IMPORT_BYTES_MAX)} of text. For more, use{" "}

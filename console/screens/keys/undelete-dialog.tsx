@@ -39,15 +39,11 @@ export function UndeleteDialog({ prefix, onClose, onDone }: PrefixDialogProps): 
     const isComplete = report.restored > 0 && warnings.length === 0;
     onDone([`Restored ${plural(report.restored, "key")}.`, ...warnings].join(" "), isComplete ? "good" : "warning");
   };
-  const submit = (
-    <button type="submit" class="primary" disabled={isBusy}>
-      Undelete
-    </button>
-  );
+  const submit = { label: "Undelete", isDisabled: isBusy };
   const stop = (): void =>
     onDone(`Stopped after at least ${plural(restored, "key")}. A request in flight may still restore more. ${RESUME}`, "warning");
   return (
-    <Dialog title="Undelete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => run(undelete)} actions={submit}>
+    <Dialog title="Undelete a prefix" onClose={onClose} onStop={isBusy && stop} onSubmit={() => run(undelete)} submit={submit}>
       <p>
         Restores the last values of the deleted keys with the prefix <span class="bytes">{labelOf(prefix)}</span>. No newer write is
         overwritten. A key stays deleted if it {obstacles.lease}, {obstacles.lock} or {obstacles.unknown}.

@@ -19,13 +19,9 @@ export function RevokeDialog({ id, onRevoked, onClose }: Props): JSX.Element {
   const { data: lease, error } = useLoad((signal) => readLease(session, id, { limit: KEYS_MAX }, signal), [id]);
   const action = useAction();
   const submit = (): void => action.run(() => session.client.revokeLease(id).then(onRevoked));
-  const button = (
-    <button type="submit" class="danger" disabled={lease == null || action.isBusy}>
-      Revoke the lease
-    </button>
-  );
+  const button = { label: "Revoke the lease", isDanger: true, isDisabled: lease == null || action.isBusy };
   return (
-    <Dialog title="Revoke this lease" onClose={onClose} onSubmit={submit} actions={button}>
+    <Dialog title="Revoke this lease" onClose={onClose} onSubmit={submit} submit={button}>
       <p class="bytes muted">{id}</p>
       {lease === undefined && error === null && <Empty>Loading its keys…</Empty>}
       {lease === null && <Notice tone="neutral">The lease has expired or was revoked already.</Notice>}
