@@ -12,10 +12,10 @@ import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { poissonArrivals, runLoad } from "../cli/bench/load.ts";
 import { type BenchCluster, startBenchCluster } from "../cli/bench/local-cluster.ts";
-import { quantile } from "../cli/bench/quantile.ts";
 import { openRawClient, type RawClient } from "../cli/bench/raw-client.ts";
 import { systemRuntime } from "../epoxy-client/src/core/runtime.ts";
 import { createThrottle, type Sent, type Throttle } from "../epoxy-client/src/transport/throttle.ts";
+import { quantile } from "../lab/quantile.ts";
 import { readOptions } from "../scripts/options.mjs";
 
 const options = readOptions(import.meta.url, {

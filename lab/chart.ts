@@ -1,5 +1,7 @@
 /** An SVG grid of latency percentiles: one row per workload, one column per region, and one line per protocol. */
+
 import type { LabReport, Percentiles } from "./report.ts";
+import { axes, colorOf, escaped, svgStart } from "./svg.ts";
 
 export type ChartRow = { readonly title: string; readonly reports: readonly LabReport[] };
 
@@ -7,20 +9,6 @@ const cell = { width: 190, height: 150, left: 40, top: 26, gap: 12 };
 const legend = { width: 145, height: 16 };
 const ladder = ["p50", "p90", "p99", "p999"] as const;
 const labels = ["p50", "p90", "p99", "p99.9"];
-const colors = [
-  "#1b6ca8",
-  "#d1495b",
-  "#edae49",
-  "#00798c",
-  "#7b4b94",
-  "#2e933c",
-  "#8d5524",
-  "#555555",
-  "#e07be0",
-  "#5fa8d3",
-  "#9a031e",
-  "#b5c99a",
-];
 
 /** Solid lines show execution latency, which clients see, and dashed lines commit latency. Each row has one scale. */
 export function drawChart(title: string, rows: readonly ChartRow[]): string {
@@ -31,12 +19,12 @@ export function drawChart(title: string, rows: readonly ChartRow[]): string {
   const top = 44 + Math.ceil(names.length / perLine) * legend.height;
   const height = top + 30 + rows.length * (cell.height + cell.top + cell.gap);
   const parts = [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img" font-family="sans-serif" font-size="10"><title>${escaped(title)}</title>`,
+    svgStart(width, height, title, 10),
     `<rect width="${width}" height="${height}" fill="#fff"/><text x="12" y="20" font-size="14">${escaped(title)}</text>`,
     ...names.map((name, i) => {
       const x = 12 + (i % perLine) * legend.width;
       const y = 38 + Math.floor(i / perLine) * legend.height;
-      return `<path d="M${x} ${y}h20" stroke="${colorOf(names, name)}" stroke-width="2"/><text class="legend" x="${x + 24}" y="${y + 3}">${escaped(name)}</text>`;
+      return `<path d="M${x} ${y}h20" stroke="${colorOf(i)}" stroke-width="2"/><text class="legend" x="${x + 24}" y="${y + 3}">${escaped(name)}</text>`;
     }),
     `<text x="12" y="${top}">solid: executed (writes), dashed: committed; milliseconds; each row has its own scale</text>`,
   ];
@@ -72,24 +60,13 @@ function drawCell({ x, y, region, most, reports, names }: Cell): string {
       ? ""
       : `<path d="M${ladder.map((name, i) => `${px(i)} ${py(values[name])}`).join("L")}" fill="none" stroke="${color}"${dash} stroke-width="1.4"/>`;
   return [
-    `<path d="M${px(0)} ${y}V${y + inner.height}H${px(3)}" fill="none" stroke="#999"/>`,
+    ...axes(x + cell.left, y, inner.width, inner.height, most),
     `<text x="${px(0)}" y="${y - 4}">${escaped(region)}</text>`,
-    ...[0, 0.5, 1].map(
-      (share) => `<text x="${x + cell.left - 4}" y="${Number(py(share * most)) + 3}" text-anchor="end">${Math.round(share * most)}</text>`,
-    ),
     ...labels.map((label, i) => `<text x="${px(i)}" y="${y + inner.height + 12}" text-anchor="middle">${label}</text>`),
     ...reports.flatMap((report) => {
       const found = report.regions.find((each) => each.region === region);
-      const color = colorOf(names, report.protocol);
+      const color = colorOf(names.indexOf(report.protocol));
       return [line(found?.commit ?? null, color, ' stroke-dasharray="3 3"'), line(found?.write ?? null, color, "")];
     }),
   ].join("\n");
-}
-
-function colorOf(names: readonly string[], name: string): string {
-  return colors[names.indexOf(name) % colors.length] as string;
-}
-
-function escaped(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }

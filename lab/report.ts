@@ -1,4 +1,5 @@
 /** The results of a run: latency percentiles by region, and message costs. */
+import { quantile } from "./quantile.ts";
 import type { Operation, Setting } from "./setting.ts";
 
 /** Milliseconds; null where nothing was measured. */
@@ -46,7 +47,7 @@ export function summarize(setting: Setting, operations: readonly Operation[], tr
     fastShare: ordered.length === 0 ? null : fast / ordered.length,
     chain: {
       mean: chains.reduce((sum, each) => sum + each, 0) / Math.max(1, chains.length),
-      p99: at(chains, 0.99) ?? 0,
+      p99: quantile(chains, 0.99),
       max: chains.at(-1) ?? 0,
     },
     messagesPerCommand: traffic.messages / Math.max(1, traffic.operations),
@@ -79,10 +80,6 @@ function regionReport(region: string, completed: readonly Operation[]): RegionRe
 export function percentiles(values: readonly number[]): Percentiles | null {
   if (values.length === 0) return null;
   const sorted = [...values].sort((a, b) => a - b);
-  const of = (share: number) => at(sorted, share) as number;
+  const of = (share: number) => quantile(sorted, share);
   return { p50: of(0.5), p90: of(0.9), p99: of(0.99), p999: of(0.999) };
-}
-
-function at(sorted: readonly number[], share: number): number | undefined {
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))];
 }

@@ -8,8 +8,8 @@
 
 import { runLoad } from "../../cli/bench/load.ts";
 import { startBenchCluster } from "../../cli/bench/local-cluster.ts";
-import { quantile } from "../../cli/bench/quantile.ts";
 import { builtIn, parseRegions } from "../../lab/matrix.ts";
+import { quantile } from "../../lab/quantile.ts";
 import { readOptions } from "../../scripts/options.mjs";
 import { type CpuUse, cpuUseOf } from "../run-queue.ts";
 import { type Case, compare, type Measured, majorityRoundTripMs, type Row, tableOf } from "./compare.ts";

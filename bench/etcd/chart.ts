@@ -1,9 +1,11 @@
 /** Draws the write latency in each region as an SVG: Epoxy, etcd with its leader in each region, and the network's limit. */
+
 import type { Region } from "../../cli/dev/wan.ts";
+import { round } from "../../lab/svg.ts";
 import { latencyMs, type Series, seriesOf } from "./figures.ts";
 import { limitMs, type RegionPart, regionNames, regionParts, regionsOf } from "./network.ts";
 import type { Results } from "./results.ts";
-import { rectangle, round, style, text } from "./svg.ts";
+import { rectangle, style, text } from "./svg.ts";
 import { acrossRegions } from "./workloads.ts";
 
 type Panel = { readonly part: RegionPart; readonly series: readonly Series[] };

@@ -1,9 +1,10 @@
 /** Draws the write latency over time as an SVG, with a row for each fault: Epoxy beside etcd with the fault at its leader and at a follower. */
+import { round } from "../../lab/svg.ts";
 import { formatNumber } from "../paired/report.ts";
 import { median } from "../paired/rounds.ts";
 import { type Fault, faults, type KeyClass, keyClasses, type LossTiming, slowDisk, worstMs } from "./loss.ts";
 import { type LossRun, lossesOf, type Results } from "./results.ts";
-import { rectangle, round, style, text } from "./svg.ts";
+import { rectangle, style, text } from "./svg.ts";
 
 type Panel = { readonly title: string; readonly runs: readonly LossRun[]; readonly column: number; readonly row: number };
 

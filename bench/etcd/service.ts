@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
-import { quantile } from "../../cli/bench/quantile.ts";
 import type { createClient } from "../../epoxy-client/src/client.ts";
+import { quantile } from "../../lab/quantile.ts";
 import type { Load, Measured } from "./load.ts";
 
 type Writer = { write(key: string): PromiseLike<unknown>; close(): unknown };

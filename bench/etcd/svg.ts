@@ -1,5 +1,7 @@
 /** The style and the SVG elements that the charts share. */
 
+import { round } from "../../lab/svg.ts";
+
 /** The picture has its own background, because a page's theme may differ from the colour scheme of the browser. */
 export const style = `
 text { font: 12px system-ui, sans-serif; fill: #1f2328; text-anchor: middle }
@@ -15,8 +17,4 @@ export function rectangle(kind: string, x: number, y: number, across: number, do
 
 export function text(kind: string, x: number, y: number, content: string): string {
   return `<text class="${kind}" x="${round(x)}" y="${round(y)}">${content}</text>`;
-}
-
-export function round(coordinate: number): number {
-  return Math.round(10 * coordinate) / 10;
 }

@@ -1,9 +1,9 @@
 /** Draws two charts in one SVG: latency by datacenter and run, and throughput against latency. */
+import { axes, colorOf, escaped, round, svgStart } from "../../lab/svg.ts";
 import type { LoadResult } from "./load.ts";
 
 export type ChartedRun = { readonly name: string; readonly result: LoadResult };
 
-const colors = ["#1b6ca8", "#d1495b", "#edae49", "#00798c", "#7b4b94", "#2e933c", "#8d5524", "#555555", "#e07be0"];
 const frame = { left: 60, width: 560, height: 180 };
 
 /** @param places names of the datacenters, in the order of `result.each` */
@@ -12,7 +12,7 @@ export function drawChart(title: string, places: readonly string[], runs: readon
   const [firstTop, secondTop] = [70 + legendHeight, 70 + legendHeight + frame.height + 90];
   const total = { width: frame.left + frame.width + 30, height: secondTop + frame.height + 50 };
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${total.width}" height="${total.height}" viewBox="0 0 ${total.width} ${total.height}" role="img" font-family="sans-serif" font-size="11"><title>${escaped(title)}</title>`,
+    svgStart(total.width, total.height, title, 11),
     `<rect width="${total.width}" height="${total.height}" fill="#fff"/><text x="12" y="22" font-size="15">${escaped(title)}</text>`,
     ...places.map(
       (place, i) =>
@@ -32,7 +32,7 @@ function latencies(top: number, places: readonly string[], runs: readonly Charte
   const bar = Math.min(24, (slot * 0.8) / Math.max(1, places.length));
   return [
     `<text x="${frame.left}" y="${top - 8}">latency, ms: from p50 to p99</text>`,
-    ...axis(top, most),
+    ...axes(frame.left, top, frame.width, frame.height, most),
     ...runs.flatMap(({ name, result }, r) => [
       ...result.each.map(({ p50Ms, p99Ms }, i) => {
         const x = frame.left + slot * r + slot * 0.1 + bar * i;
@@ -55,7 +55,7 @@ function throughput(top: number, runs: readonly ChartedRun[]): string[] {
   ];
   return [
     `<text x="${frame.left}" y="${top - 8}">all datacenters: p50 (blue) and p99 (red) in ms, against requests per second</text>`,
-    ...axis(top, mostMs),
+    ...axes(frame.left, top, frame.width, frame.height, mostMs),
     ...[0, 0.5, 1].map(
       (share) =>
         `<text x="${x(share * mostRate)}" y="${top + frame.height + 14}" text-anchor="middle">${Math.round(share * mostRate)}/s</text>`,
@@ -63,26 +63,4 @@ function throughput(top: number, runs: readonly ChartedRun[]): string[] {
     ...line(({ result }) => result.all.p50Ms, colorOf(0)),
     ...line(({ result }) => result.all.p99Ms, colorOf(1)),
   ];
-}
-
-function axis(top: number, most: number): string[] {
-  return [
-    `<path d="M${frame.left} ${top}V${top + frame.height}H${frame.left + frame.width}" fill="none" stroke="#999"/>`,
-    ...[0, 0.5, 1].map(
-      (share) =>
-        `<text x="${frame.left - 6}" y="${round(top + frame.height * (1 - share)) + 4}" text-anchor="end">${Math.round(share * most)}</text>`,
-    ),
-  ];
-}
-
-function colorOf(index: number): string {
-  return colors[index % colors.length] as string;
-}
-
-function round(value: number): number {
-  return Math.round(value * 10) / 10;
-}
-
-function escaped(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }

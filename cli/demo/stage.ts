@@ -1,5 +1,7 @@
 /** The state that the steps of the demo share, and the functions that print. */
+
 import { type Client, createClient } from "../../epoxy-client/src/client.ts";
+import { quantile } from "../../lab/quantile.ts";
 import type { LocalCluster } from "../dev/cluster.ts";
 import { apiUrl, type DatacenterPlace } from "../dev/layout.ts";
 
@@ -54,8 +56,10 @@ export function check(condition: boolean, otherwise: string): void {
 }
 
 export function percentile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
+  return quantile(
+    values.toSorted((a, b) => a - b),
+    share,
+  );
 }
 
 export function ms(value: number): string {

@@ -1,4 +1,5 @@
 /** A schedule as a picture: one line down for each replica, an arrow for each message, a box for what a line of the script did or expected. */
+import { escaped, round, svgStart } from "../../lab/svg.ts";
 import type { Message, MessageEvent } from "./network.ts";
 import { type Line, playScript, type Script } from "./script.ts";
 import type { Stage } from "./stage.ts";
@@ -116,7 +117,7 @@ export function draw({ title, replicas, rows, arrows, boxes }: Drawing): string 
   const x = (replica: number) => LEFT + 30 + COLUMN * (replica - 1);
   const y = (row: number) => TOP + ROW * row;
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img" font-family="sans-serif" font-size="12"><title>${escaped(title)}</title>`,
+    svgStart(width, height, title, 12),
     `<style>.ground{fill:#fff}.line{stroke:#999}text{fill:#222}.request{stroke:#1b6ca8}.response{stroke:#1b6ca8;stroke-dasharray:5 4}.lost{stroke:#c0392b}.box{stroke:#999;fill:#f4f4f4}.client{stroke:#7b4b94;fill:#f3ecf7}.crash{stroke:#c0392b;fill:#fbe9e7}.tip{fill:#1b6ca8;stroke:none}.halo{paint-order:stroke;stroke:#fff;stroke-width:4px}@media(prefers-color-scheme:dark){.ground{fill:#16181c}text{fill:#e6e6e6}.line{stroke:#555}.box{fill:#24272d;stroke:#777}.client{fill:#2f2438;stroke:#b58bd0}.crash{fill:#3b201d;stroke:#e07a6c}.request,.response{stroke:#6fb3e0}.tip{fill:#6fb3e0}.lost{stroke:#e07a6c}.halo{stroke:#16181c}}</style>`,
     `<rect class="ground" width="${width}" height="${height}"/><text x="14" y="24" font-size="15">${escaped(title)}</text>`,
     ...Array.from({ length: replicas }, (_, i) => lifeline(x(i + 1), i + 1, height, boxes, y)),
@@ -153,12 +154,4 @@ function arrowAt({ from, to, begin, end, text, kind }: Arrow, x: (replica: numbe
 function boxAt({ text, kind }: Box, x: number, y: number): string {
   const width = 14 + 6.3 * text.length;
   return `<rect class="box ${kind}" x="${round(x - width / 2)}" y="${y - 11}" width="${round(width)}" height="21" rx="5"/><text x="${round(x)}" y="${y + 4}" text-anchor="middle">${escaped(text)}</text>`;
-}
-
-function round(value: number): number {
-  return Math.round(value * 10) / 10;
-}
-
-function escaped(text: string): string {
-  return text.replace(/&/g, "&amp;").replace(/</g, "&lt;").replace(/>/g, "&gt;").replace(/"/g, "&quot;");
 }

@@ -1,7 +1,9 @@
 /** Detects leaks by sampling the cluster's memory, data sizes and commit latency every few seconds. */
+
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
+import { quantile } from "../../../lab/quantile.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { sql } from "../../support/postgres-admin.ts";
 import type { Run } from "./case.ts";
@@ -57,7 +59,8 @@ export function judgeGrowth(run: Pick<Run, "most" | "violation">, samples: reado
   for (const name of new Set([floors, ...samples].flatMap(Object.keys))) {
     const [before, , after] = ["second", "third", "last"].map((quarter, i) => {
       const some = samples.slice(((i + 1) * samples.length) / 4, ((i + 2) * samples.length) / 4);
-      const level = median(some.flatMap((each) => each[name] ?? []));
+      const sizes = some.flatMap((each) => each[name] ?? []).sort((a, b) => a - b);
+      const level = sizes.length === 0 ? undefined : quantile(sizes, 0.5);
       if (level !== undefined) run.most(`${name}, ${quarter} quarter`, level);
       return level;
     });
@@ -134,8 +137,4 @@ function bytesIn(folder: string): number {
 
 function mib(bytes: number): number {
   return Math.round(bytes / 1024 / 1024);
-}
-
-function median(numbers: readonly number[]): number | undefined {
-  return [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)];
 }

@@ -1,4 +1,5 @@
 /** A chart of one run: the responses per second, their highest latency, and the faults above them. */
+import { escaped } from "../../../lab/svg.ts";
 import type { Result } from "./result.ts";
 
 const width = 900;
@@ -25,7 +26,7 @@ export function timelineOf(result: Result): string {
     for (const span of spans.filter(({ at }) => (lane === 0 ? at.length === 0 : at.includes(lane)))) {
       const from = x(span.fromMs);
       parts.push(
-        `<rect x="${n(from)}" y="${y}" width="${n(Math.max(2, x(span.toMs) - from))}" height="${laneHeight - 4}" fill="${colours.fault}" opacity="0.75"><title>${inXml(span.name)}</title></rect>`,
+        `<rect x="${n(from)}" y="${y}" width="${n(Math.max(2, x(span.toMs) - from))}" height="${laneHeight - 4}" fill="${colours.fault}" opacity="0.75"><title>${escaped(span.name)}</title></rect>`,
       );
     }
   }
@@ -52,11 +53,7 @@ export function timelineOf(result: Result): string {
 }
 
 function text(x: number, y: number, words: string, size: number): string {
-  return `<text x="${x}" y="${y}" font-size="${size}">${inXml(words)}</text>`;
-}
-
-function inXml(words: string): string {
-  return words.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
+  return `<text x="${x}" y="${y}" font-size="${size}">${escaped(words)}</text>`;
 }
 
 function n(value: number): string {
