@@ -1,0 +1,1 @@
+export { singleFlight } from "../proposals/core/single-flight.ts";
