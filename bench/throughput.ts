@@ -8,6 +8,7 @@
  * and capacity.
  */
 
+import { setCommands } from "../cli/bench/keys.ts";
 import { runLoad } from "../cli/bench/load.ts";
 import { type BenchCluster, startBenchCluster } from "../cli/bench/local-cluster.ts";
 import { readOptions } from "../scripts/options.mjs";
@@ -47,10 +48,7 @@ async function measure(cluster: BenchCluster, clients: number, seconds: number, 
     ratePerSecond: null,
     warmUpSeconds,
     seconds,
-    makeRequest: (fresh) => ({
-      path: "/v1/proposals",
-      body: `{"commands":[{"kind":"set","key":"${prefix}/${fresh}","value":"${value}"}]}`,
-    }),
+    makeRequest: (fresh) => setCommands([`${prefix}/${fresh}`], value),
     onMeasuring: () => at.push({ ms: performance.now(), cpuSeconds: cluster.cpuSeconds() }),
   });
   for (const text of errorTexts) console.error(`refused: ${text}`);

@@ -10,7 +10,6 @@ const names = [
   "leases",
   "memory",
   "footprint",
-  "import",
   "etcd",
   "instructions",
   "console",
@@ -21,7 +20,8 @@ const names = [
   ...withPostgres,
 ];
 
-const [first = "", ...rest] = process.argv.slice(2);
-const [name, args] = names.includes(first) ? [first, rest] : ["throughput", process.argv.slice(2)];
+const given = process.argv.slice(2);
+const [first = "", ...rest] = given[0] === "import" ? ["everyday", "--import", ...given.slice(1)] : given;
+const [name, args] = names.includes(first) ? [first, rest] : ["throughput", given];
 await setup({ stores: withPostgres.includes(name) ? ["redis", "postgres"] : ["redis"] });
 handOver([process.execPath, "--import", import.meta.resolve("tsx"), join(root, "bench", `${name}.ts`), ...args]);
