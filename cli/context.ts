@@ -3,9 +3,9 @@
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
 import { type Bytes, type ClientOptions, type Credential, createClient, type FullClient, textOf } from "../epoxy-client/src/client.ts";
-import { unknownVariables } from "../input/unknown-variables.ts";
 import { unwrapped } from "../input/unwrapped.ts";
 import { quoteUrl, withoutUser } from "../input/without-user.ts";
+import { unknownVariables } from "../server/settings/unknown-variables.ts";
 import { type ClientTls, type CredentialOptions, followCredentials, tlsOf, tokenOf } from "./client-credentials.ts";
 import { type ExitCode, exit, UsageError } from "./exit.ts";
 import { io } from "./io.ts";

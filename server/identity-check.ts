@@ -1,8 +1,8 @@
 /** Checks that the data in the store belongs to the datacenter in the settings. */
 import { EpoxyError } from "../protocol/errors.ts";
 import type { Components } from "./components.ts";
-import { NAME_DEFAULT } from "./settings/settings.ts";
 import { storeTerms } from "./settings/store.ts";
+import { SETTINGS } from "./settings/table.ts";
 
 /**
  * Under another cluster's name this replica would find no workflows. Under another member's name the cluster would take it for that member.
@@ -28,7 +28,7 @@ export function identityMismatch({ replica, settings }: About): string | null {
   if (own === undefined || own.name === settings.name) return null;
   const other = members?.members.find(({ name }) => name === settings.name);
   // A server without --name has the default name, which is the first datacenter's.
-  if (other === undefined || settings.name === NAME_DEFAULT) return null;
+  if (other === undefined || settings.name === SETTINGS.name.default) return null;
   return `this ${noun} holds replica ${self}, and "${settings.name}" is replica ${other.id}: give the right ${flag} or --name`;
 }
 
@@ -41,7 +41,7 @@ export function changedSince({ replica, settings }: About): string | null {
     const { noun, flag } = storeTerms(settings);
     // The usual cause is a mistyped name when the datacenter was added.
     const rename = `, or rename it in the cluster: \`epoxy members --json > members.json\`, correct the name there, \`epoxy members set members.json\``;
-    const fix = `start its server and worker with --name ${member.name}${settings.name === NAME_DEFAULT ? "" : rename}`;
+    const fix = `start its server and worker with --name ${member.name}${settings.name === SETTINGS.name.default ? "" : rename}`;
     return `this ${noun} holds replica ${self}, datacenter "${member.name}"; the settings call it "${settings.name}": ${fix}. If that is another datacenter, ${flag} is wrong`;
   }
   // The URLs of an added datacenter come from the command that added it, not from its settings.

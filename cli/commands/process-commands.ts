@@ -1,50 +1,23 @@
 /** The commands that run processes: a server, a worker, a local cluster, the demo. */
 import { type Command, Option } from "commander";
 import { DEFAULT_CAPACITY } from "../../consul/rules/limits.ts";
+import { DECLARATIONS, dashed } from "../../server/settings/table.ts";
 import { withClientOptions } from "../client-options.ts";
 import { ROLES } from "../start/messages.ts";
 import { registerDevCommands } from "./dev-commands.ts";
 
-/** Adds the settings. Those that are not given come from the environment (EPOXY_NAME and so on) or the config file. */
-function withSettings(command: Command): Command {
-  return command
-    .option("--name <name>", "this datacenter's name (default dc-1)")
-    .option("--cluster <name>", 'the cluster\'s name, for people and workflow ids (default "default")')
-    .option("--bootstrap", "start a new cluster as its replica 1, if the store is empty")
-    .option("--api-listen <host:port>", "listen here for clients (default 127.0.0.1:7110)")
-    .option("--api-url <url>", "the address for clients")
-    .option("--peer-listen <host:port>", "listen here for the other datacenters (default 127.0.0.1:7111)")
-    .option("--peer-url <url>", "the address for the other datacenters")
-    .option("--api-tls-cert <file>", "TLS for clients: the certificate (PEM)")
-    .option("--api-tls-key <file>", "and its key")
-    .option("--api-tls-ca <file>", "require client certificates from this CA")
-    .option("--peer-tls-cert <file>", "TLS between datacenters: the certificate (PEM)")
-    .option("--peer-tls-key <file>", "and its key")
-    .option("--peer-tls-ca <file>", "mutual TLS: the CA of all datacenters' certificates")
-    .option("--store <url>", "this datacenter's Redis or PostgreSQL: redis://… or postgres://… (or EPOXY_STORE)")
-    .option("--redis <url>", "like --store, for Redis only (or EPOXY_REDIS, or REDIS_URL)")
-    .option("--failover <mode>", "PostgreSQL: accept a promoted standby; synchronous or storage (default: refuse it)")
-    .option("--store-capacity <size>", "the store's space, such as 50GiB, for alerts and the log (default: Redis's maxmemory)")
-    .option("--temporal <host:port>", "this datacenter's Temporal (or TEMPORAL_ADDRESS)")
-    .option("--temporal-namespace <name>", "its namespace (or TEMPORAL_NAMESPACE)")
-    .option("--config <file>", "a JSON file with the same settings")
-    .option("--log-level <level>", "trace, debug, info, warn, error, fatal or silent")
-    .option("--audit-log <where>", "log writes, admin requests and denials: stdout, an absolute path, or off")
-    .option("--shutdown-delay-ms <ms>", "after SIGTERM, fail /readyz but keep serving for this long (default 0)")
-    .option("--allowed-hosts <names>", "without tokens: more names under which browsers may reach it")
-    .option("--allowed-origins <urls>", "CORS: other sites whose pages may use the API")
-    .option("--insecure", "serve other machines without secrets and tokens");
-}
+const SERVER_SETTINGS = DECLARATIONS.filter(([, { isForWorker }]) => !isForWorker);
+const ALL_SETTINGS = [...SERVER_SETTINGS, ...DECLARATIONS.filter(([, { isForWorker }]) => isForWorker)];
 
-function withMetricsListen(command: Command): Command {
-  return command.option(
-    "--metrics-listen <host:port>",
-    "serve a worker's /metrics, /healthz and /readyz here (default: do not serve them)",
-  );
+/** Commander is given no defaults, since they would override the environment and the config file. */
+function withSettings(command: Command, settings = ALL_SETTINGS): Command {
+  for (const [setting, { arg = "", help, default: fallback = "" }] of settings)
+    if (help !== undefined) command.option(`--${dashed(setting)} ${arg}`.trim(), help.replace("%s", fallback));
+  return command;
 }
 
 export function registerProcessCommands(program: Command): void {
-  withMetricsListen(withSettings(program.command("start")))
+  withSettings(program.command("start"))
     .description("run a datacenter's server and worker as one service, and restart them if they crash")
     .addOption(new Option("--child <role>").choices(ROLES).hideHelp())
     .addOption(new Option("--awaits-files").hideHelp())
@@ -64,18 +37,18 @@ export function registerProcessCommands(program: Command): void {
       "\nWithout --api and EPOXY_API, it probes the server that the local settings describe. It needs no token.\n\nExamples:\n  epoxy health\n  epoxy health --allow-joining --config /etc/epoxy/epoxy.json\n  epoxy health --live --api http://10.1.0.1:7110",
     )
     .action(async (options, command: Command) => (await import("./health.ts")).health(options, command));
-  withSettings(program.command("server"))
+  withSettings(program.command("server"), SERVER_SETTINGS)
     .description("run a server process of a datacenter")
     .addHelpText(
       "after",
       "\nExamples:\n  epoxy server --bootstrap --name paris --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233\n  epoxy server --name lima --store postgres://epoxy@127.0.0.1:5432/epoxy\n  epoxy server --name tokyo        waits as `joining` until `epoxy members add tokyo …`",
     )
     .action(async (_options, command: Command) => (await import("./server.ts")).server(command.opts()));
-  withMetricsListen(withSettings(program.command("worker")))
+  withSettings(program.command("worker"))
     .description("run a worker process of a datacenter, which executes its workflows and activities")
     .addHelpText("after", "\nExample:\n  epoxy worker --name paris --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233")
     .action(async (_options, command: Command) => (await import("./worker.ts")).worker(command.opts()));
-  withMetricsListen(withSettings(program.command("config").description("the settings of a server").command("check")))
+  withSettings(program.command("config").description("the settings of a server").command("check"))
     .description("show the settings that a server would use, or the errors in them")
     .option("--json", "print JSON")
     .addHelpText("after", "\nExamples:\n  epoxy config check --config epoxy.json\n  EPOXY_NAME=paris epoxy config check --json")

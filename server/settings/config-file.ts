@@ -9,8 +9,10 @@ import { quoteUrl } from "../../input/without-user.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../protocol/parse-member.ts";
 import { PEER_SECRETS_MAX } from "../access/peer-signatures.ts";
-import { SCOPES, TOKEN_CHARACTERS_MAX } from "../access/tokens.ts";
+import { SCOPES } from "../access/tokens.ts";
 import { isHttpUrl } from "../http/http-url.ts";
+import { KINDS, Text } from "./kinds.ts";
+import { DECLARATIONS, type Setting } from "./table.ts";
 
 export type ReadFile = (path: string) => Uint8Array;
 /** A datacenter in the list `replicas`, which the coordinator's datacenter has in its config file. */
@@ -23,7 +25,6 @@ export type DesiredReplica = {
 };
 
 const closed = { additionalProperties: false } as const;
-const Text = Type.String({ minLength: 1, maxLength: TOKEN_CHARACTERS_MAX });
 const MemberUrl = Type.String({ minLength: 1, maxLength: MEMBER_URL_CHARACTERS_MAX });
 const ReplicaEntry = Type.Object(
   {
@@ -45,42 +46,17 @@ const TokenEntry = Type.Object(
   },
   closed,
 );
-const FileSchema = Type.Object(
-  {
-    name: Type.Optional(Text),
-    cluster: Type.Optional(Text),
-    bootstrap: Type.Optional(Type.Boolean()),
-    apiListen: Type.Optional(Text),
-    apiUrl: Type.Optional(Text),
-    peerListen: Type.Optional(Text),
-    peerUrl: Type.Optional(Text),
-    apiTlsCert: Type.Optional(Text),
-    apiTlsKey: Type.Optional(Text),
-    apiTlsCa: Type.Optional(Text),
-    peerTlsCert: Type.Optional(Text),
-    peerTlsKey: Type.Optional(Text),
-    peerTlsCa: Type.Optional(Text),
-    metricsListen: Type.Optional(Text),
-    store: Type.Optional(Text),
-    redis: Type.Optional(Text),
-    failover: Type.Optional(Text),
-    storeCapacity: Type.Optional(Type.Union([Text, Type.Number()])),
-    temporal: Type.Optional(Text),
-    temporalNamespace: Type.Optional(Text),
-    temporalUi: Type.Optional(Text),
-    logLevel: Type.Optional(Text),
-    auditLog: Type.Optional(Text),
-    shutdownDelayMs: Type.Optional(Type.Integer()),
-    allowedHosts: Type.Optional(Type.Union([Text, Type.Array(Text)])),
-    allowedOrigins: Type.Optional(Type.Union([Text, Type.Array(Text)])),
-    insecure: Type.Optional(Type.Boolean()),
-    peerSecrets: Type.Optional(Type.Array(Text, { maxItems: PEER_SECRETS_MAX })),
-    tokens: Type.Optional(Type.Array(TokenEntry)),
-    replicas: Type.Optional(Type.Array(ReplicaEntry, { minItems: 1, maxItems: fixedLimits.membersMax })),
-  },
-  closed,
+const settingFields = Object.fromEntries(
+  DECLARATIONS.flatMap(([setting, { kind = "text", inFile = true }]) => (inFile ? [[setting, Type.Optional(KINDS[kind].schema)]] : [])),
 );
-export type ConfigFile = Static<typeof FileSchema>;
+/** The fields that have no flag and no variable of the same form. */
+const listFields = {
+  peerSecrets: Type.Optional(Type.Array(Text, { maxItems: PEER_SECRETS_MAX })),
+  tokens: Type.Optional(Type.Array(TokenEntry)),
+  replicas: Type.Optional(Type.Array(ReplicaEntry, { minItems: 1, maxItems: fixedLimits.membersMax })),
+};
+const FileSchema = Type.Object({ ...settingFields, ...listFields }, closed);
+export type ConfigFile = Static<typeof FileSchema> & { readonly [K in Setting]?: string | number | boolean | readonly string[] };
 /** The fields that a config file may have. docs/configuration.md describes each. */
 export const CONFIG_FILE_FIELDS: readonly string[] = Object.keys(FileSchema.properties);
 

@@ -4,8 +4,6 @@ import { quoteUrl } from "../../input/without-user.ts";
 
 export type Listen = { readonly host: string; readonly port: number };
 
-export const API_LISTEN_DEFAULT = "127.0.0.1:7110";
-
 export function parseListen(what: string, text: string, problems: string[]): Listen {
   const [whole, address = "0.0.0.0", name = "*", digits] = /^(?:\[([0-9A-Fa-f:.]+)\]|([^:[\]\s/]*)):(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);

@@ -5,8 +5,9 @@ import { InputError } from "../../input/input-error.ts";
 import { parseJson } from "../../input/json.ts";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import type { ConfigFile } from "./config-file.ts";
-import { API_LISTEN_DEFAULT, parseListen } from "./listen.ts";
+import { parseListen } from "./listen.ts";
 import { createSources, type Environment, type Flags, variable } from "./sources.ts";
+import { SETTINGS } from "./table.ts";
 
 const LOOPBACK_OF: Readonly<Partial<Record<string, string>>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
 
@@ -15,7 +16,7 @@ export function localApiUrl(flags: Flags, environment: Environment): string {
   const path = flags.config ?? variable(environment, "EPOXY_CONFIG");
   const { settingValue } = createSources({ flags, environment, file: path === null ? {} : readUnchecked(path) }, []);
   const problems: string[] = [];
-  const listen = parseListen("api-listen", settingValue("apiListen") ?? API_LISTEN_DEFAULT, problems);
+  const listen = parseListen("api-listen", settingValue("apiListen") ?? SETTINGS.apiListen.default, problems);
   if (problems.length > 0) throw new InputError(problems.join("; "));
   const host = LOOPBACK_OF[listen.host] ?? listen.host;
   return `${settingValue("apiTlsCert") === null ? "http" : "https"}://${host.includes(":") ? `[${host}]` : host}:${listen.port}`;

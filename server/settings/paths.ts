@@ -2,7 +2,8 @@
 import { dirname, resolve } from "node:path";
 import { whyUnreadable } from "../../input/unreadable.ts";
 import type { ReadFile } from "./config-file.ts";
-import { FROM_FILE, type Setting } from "./sources.ts";
+import { FROM_FILE } from "./sources.ts";
+import type { Setting } from "./table.ts";
 
 export type OpenedFile = { readonly path: string } & ({ readonly bytes: Uint8Array } | { readonly error: string });
 

@@ -4,8 +4,9 @@ import { type Failover, isPostgresUrl, parsePostgresUrl, tlsWarning } from "../.
 import { parseRedisUrl } from "../../proposals/store/redis/url.ts";
 import { printableUrl } from "../telemetry/log.ts";
 import type { SecretVariables } from "./secret-variables.ts";
-import { type Candidate, candidatesOf, FROM_FILE, type Origins, type Setting } from "./sources.ts";
+import { type Candidate, candidatesOf, FROM_FILE, type Origins } from "./sources.ts";
 import { hasPassword, withPassword } from "./store-credentials.ts";
+import { type Setting, variableOf } from "./table.ts";
 
 const FAILOVER_MODES: readonly Failover[] = ["synchronous", "storage"];
 
@@ -49,7 +50,7 @@ export function readStore(origins: StoreOrigins, diagnostics: Diagnostics, fallb
 
 /** The values of `store` or `redis`. A URL from a `_FILE` variable has the precedence of the plain variable. */
 function urlsOf(setting: Name, origins: StoreOrigins): Candidate[] {
-  const given = origins.secrets.one(`EPOXY_${setting.toUpperCase()}`);
+  const given = origins.secrets.one(variableOf(setting));
   const fromFile = given?.source.endsWith("_FILE")
     ? [{ setting, value: given.value.trim(), source: given.source, level: 1, isForeign: false }]
     : [];

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, test } from "node:test";
 import { buildProgram } from "../../cli/program.ts";
-import { unknownVariables } from "../../input/unknown-variables.ts";
 import { CONFIG_FILE_FIELDS } from "../../server/settings/config-file.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import type { Flags } from "../../server/settings/sources.ts";
+import { unknownVariables } from "../../server/settings/unknown-variables.ts";
 import { LOG_LEVELS } from "../../server/telemetry/log.ts";
 import { connectionSettings } from "../../server/temporal/connection.ts";
 

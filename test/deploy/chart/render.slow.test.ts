@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { parse } from "yaml";
-import { unknownVariables } from "../../../input/unknown-variables.ts";
+import { unknownVariables } from "../../../server/settings/unknown-variables.ts";
 import { textOf } from "../../support/doc-blocks.ts";
 import { assertGatewayServes } from "../gateway-process.ts";
 import { chart, datacenters, helm, type Manifest, noHelm, render, required } from "./helm.ts";
