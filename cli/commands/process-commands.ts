@@ -53,7 +53,7 @@ export function registerProcessCommands(program: Command): void {
     .option("--json", "print JSON")
     .addHelpText("after", "\nExamples:\n  epoxy config check --config epoxy.json\n  EPOXY_NAME=paris epoxy config check --json")
     .action(async (_options, command: Command) => (await import("./config.ts")).check(command.opts()));
-  withClientOptions(program.command("consul-gateway"))
+  const gateway = withClientOptions(program.command("consul-gateway"))
     .description("serve Consul's KV, session and transaction API, for tools such as Patroni, OpenTofu and Traefik")
     .option("--listen <host:port>", "listen here for Consul's clients", "127.0.0.1:8500")
     .option("--datacenter <name>", "the Consul datacenter that clients may name; the same in all regions", "dc1")
@@ -69,5 +69,7 @@ export function registerProcessCommands(program: Command): void {
       "\nIts token needs the scope write for all keys.\n\nExamples:\n  epoxy consul-gateway --api http://127.0.0.1:7110,http://127.0.0.1:7120\n  epoxy consul-gateway --listen 0.0.0.0:8501 --token-file token --tls-cert cert.pem --tls-key key.pem",
     )
     .action(async (options, command: Command) => (await import("./consul-gateway.ts")).consulGateway(options, command));
+  // The gateway's timeouts are fixed, and it prints no response. Both flags are still parsed, since scripts may give them.
+  for (const option of gateway.options) if (option.long === "--timeout" || option.long === "--json") option.hideHelp();
   registerDevCommands(program);
 }
