@@ -1,6 +1,6 @@
 /** The checks of lag and of what fills the stores. They give at most warnings, so they do not change the exit code of `epoxy doctor`. */
 import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
-import { FIRST_BOUNDED_LOG_FORMAT } from "../protocol/format.ts";
+import { FIRST_FORMAT } from "../protocol/format.ts";
 import { type Finding, finding } from "./finding.ts";
 import { formatBytes, plural } from "./format.ts";
 import { describeLag, isFallingBehind } from "./lag.ts";
@@ -31,9 +31,9 @@ export function checkSpace(name: string, { space }: Health): Finding[] {
 }
 
 export function checkLogBound({ format = 1 }: ClusterResponse, members: readonly Health[]): Finding[] {
-  if (format >= FIRST_BOUNDED_LOG_FORMAT || members.length < 2) return [];
+  if (format >= FIRST_FORMAT.boundedLog || members.length < 2) return [];
   const found = `unbounded in format ${format}, so a long outage of one member fills the stores of the others`;
-  const remedy = `run \`epoxy members upgrade\` once every datacenter supports format ${FIRST_BOUNDED_LOG_FORMAT} and none needs its previous build. Until then, start or remove an absent member before the stores are full`;
+  const remedy = `run \`epoxy members upgrade\` once every datacenter supports format ${FIRST_FORMAT.boundedLog} and none needs its previous build. Until then, start or remove an absent member before the stores are full`;
   return [warnIf(true, "log", found, remedy)];
 }
 

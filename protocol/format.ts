@@ -1,30 +1,66 @@
 /**
  * Cluster formats (RECONFIGURE steps 18 to 21). Records, commands and voting rules that older builds do not know start a new format, and
- * are used only in epochs of that format or later. Format 1 is that of the first version. Format 2 adds leases. Format 3 adds the
- * expectation `listed`, adds with limits, previous values in changes, and the time in responses (KEYS rule 12). Format 4 keeps record names
- * in small sets (names.lua). Format 5 allows epochs that purge tombstones (spec/TOMBSTONES.md). Format 6 adds the short Commit
- * (PROPOSAL 25b). Format 7 adds deleted values in changes, and long leases. Format 8 adds the release of unused leases, and the
- * expectation `permanent`. Format 9 bounds the log, and indexes tombstones apart from the live keys in Redis.
+ * are used only in epochs of that format or later.
  */
-import type { ChainLink } from "./types.ts";
+import type { ChainLink, Command, Expectation } from "./types.ts";
+
+/** The first format of every kind of command, every kind of expectation, and every feature that format 1 lacks. */
+export const FIRST_FORMAT = {
+  // Commands
+  set: 1,
+  checkAndSet: 1,
+  delete: 1,
+  add: 1,
+  get: 1,
+  txn: 1,
+  closeBucket: 1,
+  attach: 2,
+  grantLease: 2,
+  renewLease: 2,
+  endLease: 2,
+  deleteLeased: 2,
+  addWithin: 3,
+  above: 5,
+  forget: 5,
+  releaseLease: 8,
+
+  // Expectations
+  oneOf: 1,
+  version: 1,
+  listed: 3,
+  permanent: 8,
+
+  // Features
+  /** Changes include previous values while a watcher requests them. */
+  previousValues: 3,
+  /** KEYS rule 12. */
+  timeInResponses: 3,
+  /** Redis keeps record names in small sets (names.lua). */
+  smallNameSets: 4,
+  /** Epochs may purge tombstones (spec/TOMBSTONES.md). */
+  purging: 5,
+  /** PROPOSAL 25b. */
+  shortCommit: 6,
+  /** Changes include their time and the deleted values. */
+  changeDetails: 7,
+  /** TTLs of more than an hour. */
+  longLeases: 7,
+  /** spec/TRUNCATION.md. */
+  boundedLog: 9,
+  /** Redis indexes tombstones apart from the live keys. */
+  tombstoneIndex: 9,
+} as const satisfies Record<Command["kind"] | Expectation["kind"], number> & Record<string, number>;
 
 /** The formats that a process supports. They are passed in, so that the simulator and tests can stand in for an older build. */
 export type Formats = { readonly newest: number };
 
 export const defaultFormats: Formats = Object.freeze({
   /** The newest format that this build knows. A new cluster begins with it, and an older one moves to it by `epoxy members upgrade`. */
-  newest: 9,
+  newest: Math.max(...Object.values(FIRST_FORMAT)),
 });
 
 /** Added to the format of an epoch that purges tombstones, so that a build without purging refuses its link. */
 const PURGING = 1_000;
-export const FIRST_PURGING_FORMAT = 5;
-export const FIRST_SHORT_COMMIT_FORMAT = 6;
-export const FIRST_DELETED_VALUES_FORMAT = 7;
-export const FIRST_RELEASE_FORMAT = 8;
-export const FIRST_EXPECT_PERMANENT_FORMAT = 8;
-export const FIRST_BOUNDED_LOG_FORMAT = 9;
-export const FIRST_TOMBSTONE_INDEX_FORMAT = 9;
 
 /** The format of the cluster in the epoch of this link. Without a link only format 1 may be used. */
 export function formatOf(link: Pick<ChainLink, "format"> | null): number {
@@ -49,7 +85,7 @@ export function newestAfter(link: Pick<ChainLink, "format"> | null, formats: For
 /** Every number of a link that this build knows. */
 export function knownNumbers(formats: Formats): readonly number[] {
   const known = Array.from({ length: formats.newest }, (_, i) => i + 1);
-  return [...known, ...known.filter((format) => format >= FIRST_PURGING_FORMAT).map((format) => format + PURGING)];
+  return [...known, ...known.filter((format) => format >= FIRST_FORMAT.purging).map((format) => format + PURGING)];
 }
 
 /** Formats never go back, and purging cannot be turned off: versions must stay above those of purged tombstones forever. */

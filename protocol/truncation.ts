@@ -1,12 +1,12 @@
 /** The rules by which the log is truncated past a lagging member: spec/TRUNCATION.md. */
 import { type Chain, chainOf, isVoter, linkOf } from "./chain.ts";
-import { FIRST_BOUNDED_LOG_FORMAT, formatOf } from "./format.ts";
+import { FIRST_FORMAT, formatOf } from "./format.ts";
 import { frontierOf, frontierSlot, frontierWithin, maxFrontier } from "./frontier.ts";
 import { thresholds } from "./quorum.ts";
 import type { ChainLink, Frontier, ReplicaId, Step, View } from "./types.ts";
 
 export function boundsLog(link: ChainLink | null | undefined): boolean {
-  return formatOf(link ?? null) >= FIRST_BOUNDED_LOG_FORMAT;
+  return formatOf(link ?? null) >= FIRST_FORMAT.boundedLog;
 }
 
 /**

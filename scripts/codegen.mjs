@@ -1,6 +1,6 @@
 // Makes protocol/wire/generated/ from the BARE schemas. `--check` writes nothing, and fails if the generated files are out of date.
 // It calls the compiler's transform(), because the compiler's command line is broken in version 0.16.
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { transform } from "@bare-ts/tools";
 
@@ -21,6 +21,11 @@ const schemas = [
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
 /** @type {Record<string, string[]>} */
 const additions = { v1: [...later, "short-commit-v1"], "records-v1": later };
+
+const files = readdirSync(wire).flatMap((file) => (file.endsWith(".bare") ? [file.slice(0, -".bare".length)] : []));
+const unlisted = files.find((name) => ![...schemas, ...Object.values(additions).flat()].includes(name));
+if (unlisted !== undefined)
+  throw new Error(`nothing is generated from ${unlisted}.bare: add it to \`schemas\` or \`later\` in scripts/codegen.mjs`);
 
 /** Types with handwritten readers and writers in scalars.ts, which check their ranges. */
 const scalars = new Set([
@@ -54,18 +59,11 @@ const scalars = new Set([
  * @type {Record<string, string>}
  */
 const kinds = {
+  ...commandKinds(),
   ExpectOneOf: "oneOf",
   ExpectVersion: "version",
   ExpectListed: "listed",
   ExpectPermanent: "permanent",
-  SetCommand: "set",
-  CheckAndSetCommand: "checkAndSet",
-  DeleteCommand: "delete",
-  AddCommand: "add",
-  AddWithinCommand: "addWithin",
-  GetCommand: "get",
-  TxnCommand: "txn",
-  CloseBucketCommand: "closeBucket",
   WrittenResult: "written",
   ValueResult: "value",
   AddedResult: "added",
@@ -74,14 +72,6 @@ const kinds = {
   NotACounterResult: "notACounter",
   BucketClosedResult: "bucketClosed",
   TxnResult: "txn",
-  AttachCommand: "attach",
-  GrantLeaseCommand: "grantLease",
-  RenewLeaseCommand: "renewLease",
-  EndLeaseCommand: "endLease",
-  ReleaseLeaseCommand: "releaseLease",
-  DeleteLeasedCommand: "deleteLeased",
-  AboveCommand: "above",
-  ForgetCommand: "forget",
   LeasedValueResult: "leasedValue",
   LeaseNotFoundResult: "leaseNotFound",
   LeaseGrantedResult: "leaseGranted",
@@ -91,6 +81,13 @@ const kinds = {
   EntryKeyReused: "idempotencyKeyReused",
   EntryKeyExpired: "idempotencyKeyExpired",
 };
+
+/** Each struct `XCommand` of the schemas has the kind `x`. */
+function commandKinds() {
+  const text = files.map((name) => readFileSync(new URL(`${name}.bare`, wire), "utf8")).join("\n");
+  const structs = [...text.matchAll(/^type ((\w)(\w*)Command) struct/gm)];
+  return Object.fromEntries(structs.map(([, name, first = "", rest]) => [name, `${first.toLowerCase()}${rest}`]));
+}
 
 /**
  * The TypeScript code for one schema. The compiler's own output does not pass this repository's tsconfig, and reads lists of any length.

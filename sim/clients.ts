@@ -198,9 +198,12 @@ function drawCommand(rng: Rng, workload: Workload, value: string): Command {
   return { kind: "txn", checks, commands };
 }
 
+/** An `addWithin` is drawn as a variant of `add`, and holders.ts sends `attach`. */
+type DrawnKind = Exclude<SimpleCommand["kind"], "addWithin" | "attach">;
+
 function drawSimple(rng: Rng, workload: Workload, value: string): SimpleCommand {
   const key = drawKey(rng, workload, false);
-  const kind = rng.weighted({ set: 30, checkAndSet: 25, delete: workload.purgesTombstones ? 24 : 8, add: 22, get: 15 });
+  const kind = rng.weighted<DrawnKind>({ set: 30, checkAndSet: 25, delete: workload.purgesTombstones ? 24 : 8, add: 22, get: 15 });
   switch (kind) {
     case "set":
       return { kind, key, value: bytes(value, workload) };

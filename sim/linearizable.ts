@@ -1,4 +1,5 @@
 /** Converts the simulator's history for the linearizability checker, and runs it. */
+import { unreachable } from "../protocol/assert.ts";
 import { parseCounter } from "../protocol/counter.ts";
 import type { Check, Command, CommandResult, EntryOutcome, Expectation, KeyState } from "../protocol/types.ts";
 import { checkHistory } from "./checker/check-history.ts";
@@ -187,8 +188,18 @@ function simpleOf(command: Exclude<Command, { kind: "txn" }>): checker.SimpleCom
       return command;
     case "addWithin":
       return { kind: "add", key: command.key, delta: command.delta, within: [command.min, command.max] };
-    default:
+    case "attach":
+    case "grantLease":
+    case "renewLease":
+    case "endLease":
+    case "releaseLease":
+    case "deleteLeased":
+    case "closeBucket":
+    case "above":
+    case "forget":
       throw new Error(`no client of a history sends ${command.kind}`);
+    default:
+      return unreachable(command);
   }
 }
 

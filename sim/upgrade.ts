@@ -3,7 +3,7 @@
  * process gets a newer build, and one server after another tries to upgrade the cluster (RECONFIGURE step 20). The features of a format
  * must be correct before, during and after the upgrade.
  */
-import { FIRST_PURGING_FORMAT } from "../protocol/format.ts";
+import { FIRST_FORMAT } from "../protocol/format.ts";
 import type { Cluster } from "./cluster.ts";
 import { running } from "./datacenter.ts";
 import { pause, type World, within } from "./world.ts";
@@ -24,7 +24,7 @@ export function planUpgrade(world: World, purges: boolean): Upgrade {
   const { formats } = world;
   const isOlder = rng.chance(CHANCE);
   let isDone = !isOlder && !purges;
-  const newer = Math.max(purges ? FIRST_PURGING_FORMAT : 2, formats.newest);
+  const newer = Math.max(purges ? FIRST_FORMAT.purging : 2, formats.newest);
   if (isOlder) formats.newest = rng.between(1, newer - 1);
   const upgrade = async (cluster: Cluster) => {
     // Usually upgrade early if tombstones are to be purged, because that takes several purge days.

@@ -4,7 +4,7 @@ import { storeTitles } from "../../cli/dev/stores.ts";
 import { CommandError } from "../../cli/exit.ts";
 import { table } from "../../cli/output.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
-import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { openStore } from "../../server/store/open.ts";
 import { formatNumber } from "../paired/report.ts";
 import { keyOf, writeKeys } from "../write-keys.ts";
@@ -46,6 +46,6 @@ async function writeTombstones(store: DatabaseStore, from: number, to: number): 
       for (const id of ids) tx.put({ kind: "value", id, record: { value: null, version: 2 } });
     });
   // Otherwise the server would do this during the measurements.
-  if (store.database === "Redis") while (await store.buildLiveIndex(FIRST_TOMBSTONE_INDEX_FORMAT, BATCH_KEYS)) {}
+  if (store.database === "Redis") while (await store.buildLiveIndex(FIRST_FORMAT.tombstoneIndex, BATCH_KEYS)) {}
   while (await store.moveNames(BATCH_KEYS)) {}
 }

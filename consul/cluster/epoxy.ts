@@ -6,7 +6,7 @@ import { jsonBody, keyedCall } from "../../epoxy-client/src/kv/commands.ts";
 import type { Ports } from "../../epoxy-client/src/transport/http.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
-import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
 import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { createBudget, type Reservation } from "./budget.ts";
@@ -101,9 +101,9 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       return tokenBase;
     },
     async supportsExpectPermanent(timeoutMs) {
-      if (format < FIRST_EXPECT_PERMANENT_FORMAT)
+      if (format < FIRST_FORMAT.permanent)
         format = (await call(transport, get<SessionView>("/console/session", "permissions", timeoutMs))).format ?? 0;
-      return format >= FIRST_EXPECT_PERMANENT_FORMAT;
+      return format >= FIRST_FORMAT.permanent;
     },
     async permissionsOf(token, timeoutMs) {
       const asCaller = { ...transports.local, token: () => token, sentTokens: new Map() };

@@ -1,7 +1,7 @@
 /** Executes committed instances: PROPOSAL 52 to 56. One transaction applies whole components, or nothing. */
 
 import { executeComponents, planExecution } from "../../protocol/execution.ts";
-import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { covers, frontierIds, frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
@@ -100,7 +100,7 @@ export function executeInFewRuns(ctx: Context, id: InstanceId): (tx: Transaction
 function runComponents(ctx: Context, tx: Transaction, components: readonly (readonly InstanceId[])[]) {
   const { limits } = ctx;
   const wallMs = ctx.clock.wallMs();
-  const isDeletedKept = clusterFormat(ctx) >= FIRST_DELETED_VALUES_FORMAT;
+  const isDeletedKept = clusterFormat(ctx) >= FIRST_FORMAT.changeDetails;
   const changes: Change[] = [];
   const previous = tx.get("previous", "");
   const isPreviousKept = previous !== null && previous.untilMs > wallMs;

@@ -1,5 +1,6 @@
 /** Previous values for watchers. They are optional and local to one replica, so they must never make an execution fail. */
 
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import type { Change, KeyState, View } from "../../protocol/types.ts";
@@ -11,7 +12,7 @@ import { assertFormat, type Context } from "../core/context.ts";
  * the changes that it appends.
  */
 export async function keepPrevious(ctx: Context): Promise<void> {
-  assertFormat(ctx, 3, "watches with previous values");
+  assertFormat(ctx, FIRST_FORMAT.previousValues, "watches with previous values");
   const nowMs = ctx.clock.wallMs();
   await ctx.store.transact((tx) => {
     if ((tx.get("previous", "")?.untilMs ?? 0) > nowMs + ctx.limits.previousKeptMs / 2) return;

@@ -1,6 +1,6 @@
 /** The short Commit, which has the hash of a payload that the receiver was sent before. PROPOSAL 25b and 51b. */
 import { linkOf } from "../../protocol/chain.ts";
-import { FIRST_SHORT_COMMIT_FORMAT, formatOf } from "../../protocol/format.ts";
+import { FIRST_FORMAT, formatOf } from "../../protocol/format.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { getInstance } from "../../protocol/instance.ts";
 import type { CommittedInstance, PeerRequestOf } from "../../protocol/messages.ts";
@@ -15,7 +15,7 @@ export type ShortCommit = PeerRequestOf<"shortCommit">;
 /** Null for a Nop, for a small payload, and in an epoch of an older format. */
 export function shortCommitOf(ctx: Context, { epoch, id, value, deps }: CommittedInstance): ShortCommit | null {
   if (value === "nop" || valueWeight(value) < ctx.limits.shortCommitBytesMin) return null;
-  if (formatOf(linkOf(ctx.identity.chain, epoch)) < FIRST_SHORT_COMMIT_FORMAT) return null;
+  if (formatOf(linkOf(ctx.identity.chain, epoch)) < FIRST_FORMAT.shortCommit) return null;
   return { kind: "shortCommit", epoch, id, payloadHash: hashOf(value), deps };
 }
 

@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { unreachable } from "../../protocol/assert.ts";
 import type { Command, Expectation } from "../../protocol/types.ts";
 
 /** SHA-256 of a request's commands, in hex. Only equal commands have equal fingerprints. */
@@ -52,20 +53,34 @@ function addCommand(hash: Hash, command: Command): void {
       return add(hash, `${command.lease}${command.renewals}`);
     case "releaseLease":
       return add(hash, `${command.lease}${command.renewals}.${command.attachments}`);
-    default:
+    // The version of a `forget` is left out, because no request with an idempotency key has that command.
+    case "get":
+    case "delete":
+    case "forget":
+      return add(hash, command.key);
+    case "set":
       add(hash, command.key);
-  }
-  if (command.kind === "set") add(hash, command.value);
-  if ("lease" in command) add(hash, command.lease);
-  if (command.kind === "attach") {
-    if (command.expect === null) add(hash, null);
-    else addExpectation(hash, command.expect);
-    add(hash, command.value);
-  }
-  if (command.kind === "add") add(hash, String(command.delta));
-  if (command.kind === "addWithin") add(hash, `${command.delta}.${command.min}.${command.max}`);
-  if (command.kind === "checkAndSet") {
-    addExpectation(hash, command.expect);
-    add(hash, command.newValue);
+      return add(hash, command.value);
+    case "checkAndSet":
+      add(hash, command.key);
+      addExpectation(hash, command.expect);
+      return add(hash, command.newValue);
+    case "add":
+      add(hash, command.key);
+      return add(hash, String(command.delta));
+    case "addWithin":
+      add(hash, command.key);
+      return add(hash, `${command.delta}.${command.min}.${command.max}`);
+    case "attach":
+      add(hash, command.key);
+      add(hash, command.lease);
+      if (command.expect === null) add(hash, null);
+      else addExpectation(hash, command.expect);
+      return add(hash, command.value);
+    case "deleteLeased":
+      add(hash, command.key);
+      return add(hash, command.lease);
+    default:
+      return unreachable(command);
   }
 }

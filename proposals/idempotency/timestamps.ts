@@ -1,6 +1,8 @@
 /** Timestamps for requests with idempotency keys (spec/KEYS.md, rules 6 and 9 to 12). */
+
 import { BUCKET_MS, timestampHour } from "../../protocol/conflict.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { hourOfKey } from "../../protocol/idempotency.ts";
 import { type Context, clusterFormat } from "../core/context.ts";
 import { agreedTime, clocksDisagree } from "./clocks.ts";
@@ -26,7 +28,7 @@ export function createTimestamps(ctx: Context, closedHours: ClosedHours): Timest
       if (nowMs - cachedAtMs >= CACHE_MS) {
         const closed = closedHours.newest();
         cachedAtMs = nowMs;
-        cached = clusterFormat(ctx) < 3 || closed === null ? null : timestampNow(ctx, closed);
+        cached = clusterFormat(ctx) < FIRST_FORMAT.timeInResponses || closed === null ? null : timestampNow(ctx, closed);
       }
       return cached;
     },

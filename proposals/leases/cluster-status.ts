@@ -1,6 +1,6 @@
 /** The state of this replica and its cluster that leases depend on. The other files of this folder do not use the context. */
 import { isVoter } from "../../protocol/chain.ts";
-import { FIRST_RELEASE_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, LeaseId, ReplicaId } from "../../protocol/types.ts";
@@ -13,10 +13,6 @@ import { isClosing } from "../write/refusals.ts";
 
 /** A lease id starts with this many digits of the cluster id. A restored cluster has a new id, so it recognizes the old cluster's leases. */
 export const CLUSTER_DIGITS = 8;
-
-/** The cluster format that introduced leases. */
-const LEASE_FORMAT = 2;
-const LONG_LEASE_FORMAT = 7;
 
 /** "snapshot" means that the replica is receiving a snapshot. */
 export type Role = "joining" | "snapshot" | "learner" | "voter";
@@ -52,11 +48,11 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
   };
   return {
     role,
-    supportsLeases: () => clusterFormat(ctx) >= LEASE_FORMAT,
-    assertSupportsLeases: () => assertFormat(ctx, LEASE_FORMAT, "leases"),
-    supportsLongLeases: () => clusterFormat(ctx) >= LONG_LEASE_FORMAT,
-    assertSupportsLongLeases: () => assertFormat(ctx, LONG_LEASE_FORMAT, "TTLs of more than an hour"),
-    supportsRelease: () => clusterFormat(ctx) >= FIRST_RELEASE_FORMAT,
+    supportsLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.grantLease,
+    assertSupportsLeases: () => assertFormat(ctx, FIRST_FORMAT.grantLease, "leases"),
+    supportsLongLeases: () => clusterFormat(ctx) >= FIRST_FORMAT.longLeases,
+    assertSupportsLongLeases: () => assertFormat(ctx, FIRST_FORMAT.longLeases, "TTLs of more than an hour"),
+    supportsRelease: () => clusterFormat(ctx) >= FIRST_FORMAT.releaseLease,
     assertHasData: () => assertSnapshotComplete(ctx),
     leasePrefix: () => requireIdentity(ctx).clusterId.slice(0, CLUSTER_DIGITS),
     mayExpire() {

@@ -3,12 +3,11 @@
 import { assert, unreachable } from "../../protocol/assert.ts";
 import { isVoter } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { FIRST_EXPECT_PERMANENT_FORMAT } from "../../protocol/format.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
-import type { Check, Command, Entry } from "../../protocol/types.ts";
+import type { Command, Entry } from "../../protocol/types.ts";
 import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
-import { assertFormat, type Context, requireIdentity } from "../core/context.ts";
+import { type Context, requireIdentity } from "../core/context.ts";
 import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
@@ -16,6 +15,7 @@ import { whyNotServing } from "../sync/catch-up.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
 import { within } from "../timers.ts";
 import type { WriteBatcher } from "./batch.ts";
+import { assertFormatAllows } from "./format-gate.ts";
 import { nothingProposed, outcomeUnknown } from "./refusals.ts";
 import type { ClientRequest, ClientState } from "./submit.ts";
 
@@ -48,8 +48,7 @@ async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): 
     await leaseAdmission.checkPermissions(input.commands, input.timeoutMs);
     await leaseAdmission.checkLimits(input.commands);
   }
-  if (input.commands.some(needsFormat3)) assertFormat(ctx, 3, 'limits of an add, and conditions such as "the key exists",');
-  if (input.commands.some(expectsPermanent)) assertFormat(ctx, FIRST_EXPECT_PERMANENT_FORMAT, "conditions with expectPermanent");
+  assertFormatAllows(ctx, input.commands);
   const client: ClientState = { id: null, heldBy: null, isDone: false };
   const startMs = ctx.clock.monotonicMs();
   batcher.requestStarted(startMs);
@@ -106,16 +105,6 @@ async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, cli
         unreachable(result);
     }
   }
-}
-
-function needsFormat3(command: Command | Check): boolean {
-  if ("kind" in command && command.kind === "txn") return command.checks.some(needsFormat3) || command.commands.some(needsFormat3);
-  return "expect" in command ? command.expect?.kind === "listed" : "kind" in command && command.kind === "addWithin";
-}
-
-function expectsPermanent(command: Command | Check): boolean {
-  if ("checks" in command) return command.checks.some(expectsPermanent) || command.commands.some(expectsPermanent);
-  return "expect" in command && command.expect?.kind === "permanent";
 }
 
 function refuseEarly(ctx: Context): void {

@@ -1,4 +1,5 @@
 /** Estimates how many bytes a value or a change takes in a message or a record. */
+import { unreachable } from "../assert.ts";
 import { outcomeBytes } from "../results.ts";
 import type { Bytes, Change, Command, Deps, Entry, Expectation, Value, Write } from "../types.ts";
 
@@ -47,8 +48,14 @@ function commandWeight(command: Command): number {
       return LEASE_BYTES + 16;
     case "deleteLeased":
       return command.key.length + LEASE_BYTES;
-    default:
+    case "get":
+    case "delete":
+    case "add":
+    case "addWithin":
+    case "forget":
       return command.key.length + 16;
+    default:
+      return unreachable(command);
   }
 }
 

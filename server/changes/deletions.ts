@@ -1,7 +1,7 @@
 /** Finds the deleted keys of a prefix and their last values in the change stream (spec/KEYS.md, "Deleted values"). */
 import { type Deletion, deletionsOf } from "../../proposals/execution/deleted.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key } from "../../protocol/types.ts";
 import { previousWeight } from "../../protocol/wire/weight.ts";
@@ -28,8 +28,8 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
   // A local read fails while the replica has no complete snapshot.
   await replica.read("\0" as Key, "local", fixedLimits.timeoutDefaultMs);
   const { format } = replica.report();
-  if (format < FIRST_DELETED_VALUES_FORMAT) {
-    const message = `deleted values are recorded from format ${FIRST_DELETED_VALUES_FORMAT} of the cluster on, which has format ${format}`;
+  if (format < FIRST_FORMAT.changeDetails) {
+    const message = `deleted values are recorded from format ${FIRST_FORMAT.changeDetails} of the cluster on, which has format ${format}`;
     throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`);
   }
   const stream = `${streamName(deps)}:`;

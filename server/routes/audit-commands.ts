@@ -1,5 +1,6 @@
 /** The keys and the outcome of a proposal, for the audit log. */
-import type { Command, CommandResult } from "../../protocol/types.ts";
+import { unreachable } from "../../protocol/assert.ts";
+import type { Command, CommandResult, Key } from "../../protocol/types.ts";
 import type { AuditDetails, AuditedKey } from "../http/audit.ts";
 import { resultToJson } from "./commands.ts";
 
@@ -26,8 +27,22 @@ function keysOf(command: Command, result: CommandResult | undefined, isAborted =
   return [{ key: command.key, action: actionOf(command), lease, version: result?.kind === "written" ? result.version : undefined, failed }];
 }
 
-function actionOf(command: Command): string {
-  if (command.kind === "set" || command.kind === "attach") return command.value === null ? "delete" : "set";
-  if (command.kind === "checkAndSet") return command.newValue === null ? "delete" : "set";
-  return command.kind === "addWithin" ? "add" : command.kind;
+function actionOf(command: Extract<Command, { key: Key }>): string {
+  switch (command.kind) {
+    case "set":
+    case "attach":
+      return command.value === null ? "delete" : "set";
+    case "checkAndSet":
+      return command.newValue === null ? "delete" : "set";
+    case "addWithin":
+      return "add";
+    case "add":
+    case "delete":
+    case "get":
+    case "deleteLeased":
+    case "forget":
+      return command.kind;
+    default:
+      return unreachable(command);
+  }
 }

@@ -1,4 +1,5 @@
 /** Authorizes proposals and lease operations for tokens that are limited to a prefix. */
+import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, Key, KeyState, LeaseId } from "../../protocol/types.ts";
@@ -24,8 +25,7 @@ export async function checkCommands(deps: Deps, permissions: TokenPermissions, c
         for (const { key } of command.checks) checkPermission(permissions, "read", key);
         checkAll(command.commands);
       } else {
-        // Commands without a key are internal, so they need permission for all keys.
-        checkPermission(permissions, command.kind === "get" ? "read" : "write", "key" in command ? command.key : "");
+        checkCommand(permissions, command);
         if (command.kind === "attach") attaches.push(command);
       }
     }
@@ -34,6 +34,32 @@ export async function checkCommands(deps: Deps, permissions: TokenPermissions, c
   for (const lease of new Set(attaches.map((attach) => attach.lease))) {
     if (!(await hasKeyOutside(deps, lease, prefixesOf(permissions, "write")))) continue;
     for (const attach of attaches) if (attach.lease === lease && !(await addsNoKey(deps, attach))) throw forbiddenLease("write", lease);
+  }
+}
+
+function checkCommand(permissions: TokenPermissions, command: Exclude<Command, { kind: "txn" }>): void {
+  switch (command.kind) {
+    case "get":
+      return checkPermission(permissions, "read", command.key);
+    case "set":
+    case "checkAndSet":
+    case "delete":
+    case "add":
+    case "addWithin":
+    case "attach":
+    case "deleteLeased":
+    case "forget":
+      return checkPermission(permissions, "write", command.key);
+    // Commands without a key are internal, so they need permission for all keys.
+    case "closeBucket":
+    case "above":
+    case "grantLease":
+    case "renewLease":
+    case "endLease":
+    case "releaseLease":
+      return checkPermission(permissions, "write", "");
+    default:
+      return unreachable(command);
   }
 }
 

@@ -1,4 +1,5 @@
 /** Converts JSON to commands, and results to JSON. Hand-written: it takes a third of a schema validator's time, and gives better errors. */
+
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits, type Limits } from "../../protocol/limits.ts";
@@ -6,6 +7,7 @@ import { isTooLarge } from "../../protocol/results.ts";
 import type { Bytes, Check, Command, CommandResult, EntryOutcome, Expectation, Key, LeaseId, SimpleCommand } from "../../protocol/types.ts";
 import { asList, asObject, type Fields, onlyFields } from "../http/fields.ts";
 import { expected, type JsonBytes, keyFromJson, leaseFromJson, valueFromJson, valueToJson } from "../http/json.ts";
+import type { SimpleJsonKind } from "./schemas/proposals.ts";
 
 const EXPECTATIONS = ["expectOneOf", "expectNoneOf", "expectVersion", "expectPermanent"] as const;
 const FIELDS = {
@@ -15,8 +17,7 @@ const FIELDS = {
   add: ["kind", "key", "delta", "min", "max"],
   get: ["kind", "key"],
   txn: ["kind", "checks", "commands"],
-} as const;
-type Kind = keyof typeof FIELDS;
+} as const satisfies Record<SimpleJsonKind | "txn", readonly string[]>;
 const CHECK_FIELDS = ["key", ...EXPECTATIONS] as const;
 const NONE: readonly never[] = [];
 const INT64_MAX = 2n ** 63n - 1n;
@@ -90,7 +91,7 @@ function parseCommand(json: unknown, where: string): Command {
 }
 
 function parseSimple(fields: Fields, where: string): SimpleCommand {
-  const kind = fields["kind"] as Exclude<Kind, "txn">;
+  const kind = fields["kind"] as SimpleJsonKind;
   if (typeof kind !== "string" || !Object.hasOwn(FIELDS, kind)) throw expected(`${where}.kind`, `one of ${Object.keys(FIELDS).join(", ")}`);
   onlyFields(fields, FIELDS[kind], where);
   const key = keyFromJson(fields["key"], `${where}.key`);

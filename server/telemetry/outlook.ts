@@ -1,6 +1,8 @@
 /** What lets an operator see a full store or a resync coming. The metrics and the datacenter's own report have the same estimates. */
+
 import type { Registry } from "prom-client";
 import type { SampledContents } from "../../proposals/store/database.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { addGauges, type Sample } from "./gauge.ts";
 import type { Replication } from "./replication.ts";
 
@@ -36,7 +38,7 @@ export function addOutlookGauges(registry: Registry, outlook: () => Outlook): vo
     { name: "epoxy_log_retained_bytes", help: "Estimated size of the log that is kept for lagging members.", read: ofLog("retainedBytes") },
     {
       name: "epoxy_log_bound_bytes",
-      help: "The size at which that log is truncated, so that those members need a snapshot. Missing below format 9, where it is unbounded.",
+      help: `The size at which that log is truncated, so that those members need a snapshot. Missing below format ${FIRST_FORMAT.boundedLog}, where it is unbounded.`,
       read: ofLog("boundBytes"),
     },
     {

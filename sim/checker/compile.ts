@@ -147,7 +147,7 @@ function compileSimple(command: SimpleCommand, keyIndex: (key: string) => number
       return { kind: "add", key, delta: deltaOf(delta), within: within === undefined ? null : [deltaOf(within[0]), deltaOf(within[1])] };
     }
     default:
-      throw new HistoryError(`unknown command ${JSON.stringify((command as { kind: unknown }).kind)}`);
+      throw new HistoryError(`unknown command ${JSON.stringify((command satisfies never as { kind: unknown }).kind)}`);
   }
 }
 

@@ -14,7 +14,7 @@ export const shortCommits: readonly Mutant[] = [
   mutant(
     "a short Commit is sent in an older format",
     FILE,
-    "< FIRST_SHORT_COMMIT_FORMAT",
+    "< FIRST_FORMAT.shortCommit",
     "< 1",
     "proposals/short-commit: before the upgrade from format 5",
   ),

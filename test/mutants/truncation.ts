@@ -12,8 +12,8 @@ export const truncation = [
   mutant(
     "truncation: an older format is truncated",
     "protocol/truncation.ts",
-    ">= FIRST_BOUNDED_LOG_FORMAT",
-    ">= FIRST_BOUNDED_LOG_FORMAT - 1",
+    ">= FIRST_FORMAT.boundedLog",
+    ">= FIRST_FORMAT.boundedLog - 1",
     "sim/truncation: below format 9 the log is kept",
   ),
   mutant(

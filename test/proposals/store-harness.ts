@@ -2,7 +2,7 @@
 import type { Transaction } from "../../proposals/ports.ts";
 import type { MemoryDisk } from "../../proposals/store/memory.ts";
 import type { TransactionalStore } from "../../proposals/store/transaction.ts";
-import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { instanceId, instanceName, replicaId, slot } from "../../protocol/ids.ts";
 import type { Epoch, InstanceRecord, Key, Progress, Write } from "../../protocol/types.ts";
 import { until } from "../support/wait.ts";
@@ -66,5 +66,5 @@ export function withoutLiveIndex(disk: MemoryDisk): void {
 }
 
 export async function completeLiveIndex(store: TransactionalStore): Promise<void> {
-  await until("the index of live keys is complete", async () => !(await store.buildLiveIndex(FIRST_TOMBSTONE_INDEX_FORMAT, 250)));
+  await until("the index of live keys is complete", async () => !(await store.buildLiveIndex(FIRST_FORMAT.tombstoneIndex, 250)));
 }

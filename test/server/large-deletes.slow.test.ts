@@ -6,7 +6,7 @@ import { SETS } from "../../proposals/store/keys.ts";
 import { openPostgresStore } from "../../proposals/store/postgres/store.ts";
 import { queryRedis } from "../../proposals/store/redis/probe.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
-import { FIRST_DELETED_VALUES_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { createRecentChanges } from "../../server/routes/watch/recent-changes.ts";
 import { id, put } from "../proposals/store-harness.ts";
 import { noLog as log } from "../support/log.ts";
@@ -50,7 +50,7 @@ for (const database of ["Redis", "PostgreSQL"])
     const { store, deleteFolder, loads } = await start(t, database);
     for (const folder of "abc") await deleteFolder(folder);
     const replica = fakeReplica();
-    const report = () => ({ ...replica.report(), format: FIRST_DELETED_VALUES_FORMAT });
+    const report = () => ({ ...replica.report(), format: FIRST_FORMAT.changeDetails });
     const given = { store, replica: { ...replica, report } };
     const [{ app }, deps] = [fakeApp(given), fakeDeps(given)];
     t.after(() => app.close());

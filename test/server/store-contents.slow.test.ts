@@ -6,7 +6,7 @@ import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { refOfName } from "../../proposals/store/keys.ts";
 import { inspectRedis } from "../../proposals/store/redis/inspect.ts";
-import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { systemClock } from "../../server/clock.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
 import { openStore } from "../../server/store/open.ts";
@@ -94,7 +94,7 @@ async function assertEstimates(t: TestContext, store: DatabaseStore, usedBytes: 
     },
   };
   assert.equal((await estimate(store)).idempotency, 0);
-  while (await store.buildLiveIndex(FIRST_TOMBSTONE_INDEX_FORMAT, 250));
+  while (await store.buildLiveIndex(FIRST_FORMAT.tombstoneIndex, 250));
   const grown = {};
   for (const [content, step] of Object.entries(steps)) {
     const before = await usedBytes();

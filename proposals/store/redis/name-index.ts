@@ -1,6 +1,6 @@
 /** From format 9, the names of tombstones have a range of their own in the state index (decision 33). Only this backend sees that range. */
 
-import { FIRST_TOMBSTONE_INDEX_FORMAT } from "../../../protocol/format.ts";
+import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import type { Key } from "../../../protocol/types.ts";
 import { CorruptRecord } from "../../ports.ts";
 import { redisTombstoneBytes } from "../../tombstones/size.ts";
@@ -39,7 +39,7 @@ export function createNameIndex(parts: Parts): Required<Pick<Backend, "stateMemb
       },
     },
     async buildLiveIndex(format, count) {
-      if (format < FIRST_TOMBSTONE_INDEX_FORMAT || cursor === VALUES_END) return false;
+      if (format < FIRST_FORMAT.tombstoneIndex || cursor === VALUES_END) return false;
       const args = cursor === null ? [] : await prepareStep(parts, cursor, count);
       cursor = textOf((await parts.run(parts.scripts.indexTombstones, ...args.map(bytesOf))) as Buffer);
       return cursor !== VALUES_END;

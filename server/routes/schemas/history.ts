@@ -1,5 +1,7 @@
 /** The schemas of a key's history. */
+
 import { Type } from "typebox";
+import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import { Cursor, InstanceName, JsonValue, open, orNull, Version } from "./primitives.ts";
 
 const HistoryEntry = open("HistoryEntry", {
@@ -10,7 +12,9 @@ const HistoryEntry = open("HistoryEntry", {
   instance: orNull(InstanceName),
   origin: orNull(Type.String(), { description: "The datacenter that proposed the write." }),
   atMs: orNull(Type.Integer(), { description: "When the write was proposed, in milliseconds since 1970." }),
-  isHourOnly: Type.Boolean({ description: "Whether `atMs` is only the start of the hour, as for some writes from before format 7." }),
+  isHourOnly: Type.Boolean({
+    description: `Whether \`atMs\` is only the start of the hour, as for some writes from before format ${FIRST_FORMAT.changeDetails}.`,
+  }),
   cursor: Type.String({ description: "Starts a search for this version at its change." }),
 });
 

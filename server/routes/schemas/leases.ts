@@ -1,5 +1,7 @@
 /** The schemas of leases. */
+
 import { Type } from "typebox";
+import { FIRST_FORMAT } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
 import { Cursor, closed, JsonBytes, LeaseId, open } from "./primitives.ts";
 
@@ -26,7 +28,7 @@ export const ReleaseQuery = Type.Object({
 });
 export const ReleaseResponse = open("ReleaseResponse", {
   ended: Type.Boolean({
-    description: "false: the lease is in use, was not granted with forKey or had already ended, or the cluster is below format 8.",
+    description: `false: the lease is in use, was not granted with forKey or had already ended, or the cluster is below format ${FIRST_FORMAT.releaseLease}.`,
   }),
 });
 const lease = { id: LeaseId, ttlMs: Ttl, leftMs: Type.Integer({ description: "About how long it lasts if nobody renews it." }) };
