@@ -90,17 +90,24 @@ export function createMembershipActivities({ replica, log, failpoint }: Activity
         const found = await checkHealth(replica, input.peerUrl);
         const { clusterId, members } = replica.report();
         if (found.clusterId !== "" && found.clusterId !== clusterId)
-          throw refused(`${input.peerUrl} belongs to another cluster (${found.clusterId}): a new datacenter needs an empty store`);
+          throw refused(
+            `${input.peerUrl} belongs to another cluster (${found.clusterId}): a new datacenter needs an empty store`,
+            stepRefusals.storeNotEmpty,
+          );
         if (found.replica !== 0 && found.replica !== input.id) {
           const past = members?.removed.includes(found.replica) === true || found.status === "removed";
           throw refused(
             `${input.peerUrl} ${past ? "belonged to" : "is already"} replica ${found.replica}: a new datacenter needs an empty store`,
+            stepRefusals.storeNotEmpty,
           );
         }
         const holder = members?.members.find((m) => m.incarnation === found.incarnation && m.id !== input.id);
         // If the result of its admission was lost, the joining replica is already a member. Then the address is the same.
         if (holder !== undefined && holder.peerUrl !== input.peerUrl)
-          throw refused(`${input.peerUrl} is already replica ${holder.id}, at ${holder.peerUrl} (the same store)`);
+          throw refused(
+            `${input.peerUrl} is already replica ${holder.id}, at ${holder.peerUrl} (the same store)`,
+            stepRefusals.storeNotEmpty,
+          );
         return { incarnation: found.incarnation, build: found.build };
       });
     },

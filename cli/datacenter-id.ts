@@ -1,7 +1,7 @@
 /** Finds a datacenter by the name or id that a user gives. Digits are always an id, even if a datacenter has that name. */
 import type { Client } from "../epoxy-client/src/client.ts";
 import type { Member } from "../epoxy-client/src/core/types.ts";
-import { stepsInProgress } from "../health/change-steps.ts";
+import { describeStep, stepsInProgress } from "../health/change-steps.ts";
 import { integer } from "./context.ts";
 import { UsageError } from "./exit.ts";
 
@@ -12,8 +12,9 @@ export async function datacenterId(client: Pick<Client, "cluster">, text: string
   const { replicas } = cluster;
   const [found, ...others] = replicas.filter(({ name }) => name === text);
   if (found === undefined) {
-    const stage = stepsInProgress(cluster).get(text);
-    if (stage !== undefined) throw new UsageError(`${text} is still being added, and has no id yet: ${stage}. ${howToCorrect(text)}`);
+    const step = stepsInProgress(cluster).get(text);
+    if (step !== undefined)
+      throw new UsageError(`${text} is still being added, and has no id yet: ${describeStep(step)}. ${howToCorrect(text)}`);
     throw new UsageError(`there is no datacenter ${JSON.stringify(text)}; there are ${listed(replicas)}`);
   }
   // A leaving datacenter and its replacement may have the same name.

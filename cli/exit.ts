@@ -1,5 +1,6 @@
 /** Exit codes, errors and hints. Scripts rely on the numbers. */
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
+import { isUnknownPath, reasonOf } from "../input/legacy-messages.ts";
 
 export const exit = { done: 0, error: 1, usage: 2, conditionNotMet: 3, unreachable: 4, outcomeUnknown: 5 } as const;
 export type ExitCode = (typeof exit)[keyof typeof exit];
@@ -37,9 +38,9 @@ export function messageOf(error: unknown): string {
   return error instanceof RequestError && isAddressWrong(error) && !text.includes(error.endpoint) ? `${error.endpoint}: ${text}` : text;
 }
 
-/** A 404 about a key or an instance names it. Any other 404 is about the path. */
+/** A 404 that is about the path, or that has no code because it is not Epoxy's. */
 function isAddressWrong(error: RequestError): boolean {
-  return error.status === 404 && /\bpath\b|responded with/.test(error.message);
+  return error.code === "http404" || isUnknownPath(error);
 }
 
 /** Explanations of failed TLS connections, by the error codes of Node. */
@@ -89,7 +90,7 @@ export function hintOf(error: unknown, command = ""): string | null {
     return "Nothing was changed, and reads and writes still work. If the coordinator's datacenter is lost for good, let another one take over: epoxy --api URL members takeover, with the URL of that other one.";
   if (error.status === 503)
     return `${reading.has(command) ? "" : "Nothing was written by this attempt. "}\`epoxy status\` shows which datacenters are reachable.`;
-  if (error.status === 401 && error.message.includes("api-tls-ca"))
+  if (reasonOf(error) === "clientCertificate")
     return "Give a certificate from that CA with --cert-file FILE and --key-file FILE, or EPOXY_CERT_FILE and EPOXY_KEY_FILE.";
   if (error.status === 401) return "Give a token with --token-file FILE or EPOXY_TOKEN.";
   return null;

@@ -13,6 +13,7 @@ import {
   withLeavingVoters,
   withOutlook,
 } from "../health/member.ts";
+import { problemCodesOf } from "../input/legacy-messages.ts";
 import type { Context } from "./context.ts";
 import { tlsHintOf } from "./exit.ts";
 import { memberView } from "./member-view.ts";
@@ -21,6 +22,7 @@ import { memberView } from "./member-view.ts";
 type Readiness = {
   readonly ready: boolean;
   readonly reasons?: readonly string[];
+  readonly reasonCodes?: readonly string[];
   readonly warnings?: readonly string[];
   readonly advisories?: readonly Advisory[];
   readonly store?: Database;
@@ -77,6 +79,7 @@ function healthOf(
       tlsHint: tlsHintOf(reached),
       ready: false,
       problems: [reached.message],
+      problemCodes: ["unreachable"],
       epoch,
       roundTripMs: null,
       clockAheadMs: null,
@@ -93,6 +96,7 @@ function healthOf(
     tlsHint: null,
     ready: mismatch === null && readiness.ready,
     problems: mismatch === null ? (readiness.reasons ?? []) : [mismatch],
+    problemCodes: mismatch === null ? problemCodesOf(readiness.reasons, readiness.reasonCodes) : ["foreign"],
     ...(readiness.warnings === undefined ? {} : { warnings: readiness.warnings }),
     ...(readiness.advisories === undefined ? {} : { advisories: readiness.advisories }),
     epoch: readiness.epoch ?? epoch,

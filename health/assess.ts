@@ -68,8 +68,9 @@ export function assess(overview: { readonly cluster: ClusterResponse; readonly d
 function healthOf(member: Member, report: Report | undefined, here: Report | undefined): Health {
   const own = report?.own ?? null;
   const problems = own === null ? [`no report from ${member.peerUrl} (${report?.error ?? "not queried"})`] : (own.problems ?? []);
+  const common = reportedFields(member, report);
   return {
-    ...reportedFields(member, report),
+    ...common,
     status: own?.status ?? member.status,
     store: own === null ? null : (own.store ?? "Redis"),
     reachable: own !== null,
@@ -78,6 +79,7 @@ function healthOf(member: Member, report: Report | undefined, here: Report | und
     tlsHint: null,
     ready: problems.length === 0,
     problems,
+    problemCodes: common.ownProblemCodes ?? ["unreachable"],
     warnings: own?.warnings ?? [],
     epoch: own?.epoch ?? null,
     roundTripMs: here?.own?.peers?.find(({ id }) => id === member.id)?.roundTripMs ?? null,

@@ -1,13 +1,14 @@
-/**
- * The present step of each datacenter that the coordinator changes, from the `detail` of `/v1/cluster`: "tokyo: health check (…); berlin:
- * …".
- */
-import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
+/** The present step of each datacenter that the coordinator changes. */
+import type { ClusterResponse, ReconfigurationStep } from "../epoxy-client/src/core/types.ts";
+import { stepsOf } from "../input/legacy-messages.ts";
 
 /** By name. Empty if no change is in progress, or if the coordinator does not respond or is still reading the cluster. */
-export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, string> {
+export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, ReconfigurationStep> {
   if (reconfiguration === null || reconfiguration.phase === "settled") return new Map();
-  // The text of an error may have a semicolon too.
-  const entries = reconfiguration.detail.split(/; (?=[A-Za-z0-9][\w.-]*: )/).map((entry) => /^([A-Za-z0-9][\w.-]*): (.*)$/s.exec(entry));
-  return new Map(entries.flatMap((entry) => (entry === null ? [] : [[entry[1] as string, entry[2] as string]])));
+  return new Map(stepsOf(reconfiguration).map((step) => [step.name, step]));
+}
+
+/** For example "learning, 90 log entries behind". */
+export function describeStep({ stage, lag, error }: ReconfigurationStep): string {
+  return `${stage}${lag === null ? "" : `, ${lag} log entries behind`}${error === null ? "" : ` (${error})`}`;
 }

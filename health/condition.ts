@@ -1,5 +1,5 @@
 /** Classifies one datacenter, from what this machine and the other datacenters see of it. */
-import { type Health, hasStoreFault } from "./member.ts";
+import { type Health, hasStoreFault, isOneOf } from "./member.ts";
 
 /**
  * - `ready`: it serves requests, or it is a learner without problems.
@@ -16,11 +16,6 @@ export type Condition =
 
 /** The conditions of a voter that takes part in its peers' quorums. */
 export const VOTING: readonly Condition[] = ["ready", "catching up", "API unreachable"];
-
-/** `/readyz` gives its reasons only as text, so these patterns must match every released server. */
-const NO_QUORUM = /voters can be reached/;
-const BEHIND = /has yet to execute/;
-const NOT_A_VOTER = /^this replica (is joining|is learning|was removed)/;
 
 export function conditionOf(member: Health, all: readonly Health[]): Condition {
   const condition = conditionFromHere(member, all);
@@ -40,10 +35,10 @@ function isMissedByPeers({ id, status }: Health, all: readonly Health[]): boolea
 }
 
 function conditionFromHere(member: Health, all: readonly Health[]): Condition {
-  const { reachable, foreign, problems, ownProblems } = member;
-  if (reachable && !foreign) return member.ready ? "ready" : conditionBy(problems, member);
-  if (ownProblems !== null) {
-    const own = conditionBy(ownProblems, member);
+  const { reachable, foreign, problemCodes, ownProblemCodes } = member;
+  if (reachable && !foreign) return member.ready ? "ready" : conditionBy(problemCodes, member);
+  if (ownProblemCodes !== null) {
+    const own = conditionBy(ownProblemCodes, member);
     return own === "ready" ? "API unreachable" : own;
   }
   if (foreign) return "not ready";
@@ -51,9 +46,9 @@ function conditionFromHere(member: Health, all: readonly Health[]): Condition {
   return member.untold === null || responds ? "unreachable" : "down";
 }
 
-function conditionBy(reasons: readonly string[], { votes }: Health): Condition {
-  const problems = reasons.filter((reason) => votes || !NOT_A_VOTER.test(reason));
+function conditionBy(codes: readonly string[], { votes }: Health): Condition {
+  const problems = codes.filter((code) => votes || !isOneOf(code, "notVoter"));
   if (problems.length === 0) return "ready";
-  if (problems.some((problem) => !NO_QUORUM.test(problem) && !BEHIND.test(problem))) return "not ready";
-  return problems.some((problem) => NO_QUORUM.test(problem)) ? "no quorum" : "catching up";
+  if (problems.some((code) => !isOneOf(code, "noQuorum", "catchingUp"))) return "not ready";
+  return problems.some((code) => isOneOf(code, "noQuorum")) ? "no quorum" : "catching up";
 }

@@ -1,5 +1,7 @@
 /** The health of one datacenter. "Here" is the machine of the command, or for the console the server that it came from. */
 import type { ClusterResponse, Member } from "../epoxy-client/src/core/types.ts";
+import { problemCodesOf } from "../input/legacy-messages.ts";
+import type { ProblemCode } from "../protocol/codes.ts";
 import { type Lag, lagOf } from "./lag.ts";
 import { type Space, type SpaceReport, spaceOf } from "./space.ts";
 import { type Progress, type Stall, stallsOf } from "./stalls.ts";
@@ -28,8 +30,11 @@ export type Health = {
   readonly ready: boolean;
   /** Why it is not ready, in words. */
   readonly problems: readonly string[];
+  /** The code of each problem: a `ProblemCode`, or another one from this machine or from a later release. */
+  readonly problemCodes: readonly string[];
   /** The problems that it reports through its peer port. null: it did not respond there. */
   readonly ownProblems: readonly string[] | null;
+  readonly ownProblemCodes: readonly string[] | null;
   /** Another datacenter or another cluster responds at its API address. */
   readonly foreign: boolean;
   readonly epoch: number | null;
@@ -71,6 +76,7 @@ export type OwnView = Progress &
     readonly status?: string;
     readonly epoch?: number;
     readonly problems?: readonly string[];
+    readonly problemCodes?: readonly string[];
     readonly voters?: readonly number[];
     readonly peers?: readonly {
       readonly id: number;
@@ -82,7 +88,16 @@ export type OwnView = Progress &
 export type MemberReport = { readonly id: number; readonly own: OwnView | null; readonly error: string | null };
 
 type ReportedField =
-  "build" | "knowsFormat" | "hasWorker" | "hears" | "ownProblems" | "untold" | "settingsProblems" | "advisories" | "stalls";
+  | "build"
+  | "knowsFormat"
+  | "hasWorker"
+  | "hears"
+  | "ownProblems"
+  | "ownProblemCodes"
+  | "untold"
+  | "settingsProblems"
+  | "advisories"
+  | "stalls";
 
 /** The fields that do not depend on whether the datacenter's API can be reached from here. */
 export function reportedFields(
@@ -103,6 +118,7 @@ export function reportedFields(
     hasWorker: reported?.own?.hasWorker ?? null,
     hears,
     ownProblems: reported?.own == null ? null : (reported.own.problems ?? []),
+    ownProblemCodes: reported?.own == null ? null : problemCodesOf(reported.own.problems, reported.own.problemCodes),
     untold: reported?.error ?? null,
     ...(settingsProblems.length === 0 ? {} : { settingsProblems }),
     ...(advisories.length === 0 ? {} : { advisories }),
@@ -136,11 +152,16 @@ export function namesByStore(members: readonly Health[]): (readonly [Database, s
 }
 
 /** Whether the datacenter reaches a quorum: it is ready, or its only problem is a full store, which still allows linearizable reads. */
-export function reachesQuorum({ ready, problems }: Health): boolean {
-  return ready || (problems.length > 0 && problems.every((problem) => /at its maxmemory|^PostgreSQL has no disk space left/.test(problem)));
+export function reachesQuorum({ ready, problemCodes }: Health): boolean {
+  return ready || (problemCodes.length > 0 && problemCodes.every((code) => isOneOf(code, "storeFull")));
 }
 
 /** Whether its own store keeps the datacenter from serving. It may then also lose contact with its peers, although the network works. */
 export function hasStoreFault(member: Health): boolean {
-  return !reachesQuorum(member) && member.problems.some((problem) => problem.startsWith(`${member.store} `));
+  return !reachesQuorum(member) && member.problemCodes.some((code) => isOneOf(code, "storeUnreachable", "storeUnsafe", "storeFull"));
+}
+
+/** Compares a code from a response with codes that the compiler checks. */
+export function isOneOf(code: string, ...known: readonly ProblemCode[]): boolean {
+  return known.includes(code as ProblemCode);
 }

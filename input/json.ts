@@ -10,9 +10,12 @@ export function parseJson(text: string, line = 1): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    throw new InputError(`it is not JSON: ${whyNotJson(text, line)}`);
+    throw notJson(text, line);
   }
 }
+
+/** The first character of the input is already a syntax error, so it most likely has another format. */
+export class NotJsonAtAll extends InputError {}
 
 type Fault = { readonly at: number; readonly why: string };
 
@@ -37,11 +40,12 @@ const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/\s|\p{Cf}/uy, "there is an invisible character here that is not a plain space"],
 ];
 
-function whyNotJson(text: string, line: number): string {
-  if (text.trim() === "") return "it is empty";
-  if (/^\s*(#.*\n\s*)*(---\s|[\w-]+:(\s|$))/.test(text)) return "it looks like YAML";
+function notJson(text: string, line: number): InputError {
+  if (text.trim() === "") return new InputError("it is not JSON: it is empty");
+  if (/^\s*(#.*\n\s*)*(---\s|[\w-]+:(\s|$))/.test(text)) return new InputError("it is not JSON: it looks like YAML");
   const { at, why } = findFault(text);
-  return `${placeOf(text, at, line)}: ${why}`;
+  const message = `it is not JSON: ${placeOf(text, at, line)}: ${why}`;
+  return at === 0 && line === 1 ? new NotJsonAtAll(message) : new InputError(message);
 }
 
 /** Finds the first syntax error. @param text one that `JSON.parse` refuses */

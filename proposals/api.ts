@@ -2,6 +2,7 @@
  * The interface of a replica, used by the server, the workers' activities and the simulator. `createReplica` in replica.ts implements it.
  */
 
+import type { ProblemCode } from "../protocol/codes.ts";
 import type { ReplicaStatus, ReplyEnvelope, RequestEnvelope, RequestHeader } from "../protocol/messages.ts";
 import type { MemberFields } from "../protocol/parse-member.ts";
 import type {
@@ -118,6 +119,8 @@ export type ReplicaReport = {
   readonly quorum: boolean;
   /** Human-readable reasons why the replica does not serve proposals. Empty when it is ready. */
   readonly problems: readonly string[];
+  /** The code of each problem. */
+  readonly problemCodes: readonly ProblemCode[];
   /** The permissions that its store lacks. The replica is ready despite them. */
   readonly warnings?: readonly string[];
   /** Why its store cannot hold leases; null if it can. */

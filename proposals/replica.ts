@@ -1,6 +1,7 @@
 /** Implements the methods of a replica (api.ts) by delegating to its parts (parts.ts). */
 
 import { isForming, isVoter } from "../protocol/chain.ts";
+import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { purgesTombstones } from "../protocol/format.ts";
 import { frontierSlot, frontierWithin } from "../protocol/frontier.ts";
@@ -139,18 +140,8 @@ function report(parts: Parts): ReplicaReport {
   const { ctx } = parts;
   const { replica, chain } = ctx.identity;
   const status = ownStatus(ctx);
-  const voters = currentLink(ctx)?.voters ?? [];
   const quorum = quorumReachable(ctx);
-  const problems: string[] = [];
-  const suspension = ctx.votingGuard.suspension();
-  const corruption = ctx.votingGuard.corruption();
-  if (status !== "active") problems.push(statusProblem(status), ...(corruption === null ? [] : [corruption]));
-  else if (suspension !== null) problems.push(suspension);
-  else if (!quorum) problems.push(`only ${voters.filter((id) => !suspected(ctx, id)).length} of ${voters.length} voters can be reached`);
-  const lag = whyNotServing(ctx) ?? (problems.length === 0 && !isForming(chain) ? catchingUp(ctx) : null);
-  if (lag !== null) problems.push(lag);
-  const forming = isForming(chain);
-  if (forming && status === "active") problems.push(formingProblem(chain));
+  const problems = problemsOf(ctx, status, quorum);
   const now = ctx.clock.monotonicMs();
   const open = parts.recovery.openInstances();
   return {
@@ -161,7 +152,7 @@ function report(parts: Parts): ReplicaReport {
     incarnation: ctx.identity.incarnation,
     epoch: replica?.epoch ?? 0,
     frozen: replica?.frozen ?? false,
-    forming,
+    forming: isForming(chain),
     addressed: addressedOf(ctx),
     voters: chain.at(-1)?.voters ?? [],
     members: membersOf(ctx),
@@ -190,7 +181,8 @@ function report(parts: Parts): ReplicaReport {
       };
     }),
     quorum,
-    problems,
+    problems: problems.map(({ message }) => message),
+    problemCodes: problems.map(({ code }) => code),
     warnings: ctx.permissions?.warnings() ?? [],
     leaseProblem: ctx.permissions?.ownLeaseProblem() ?? null,
     executed: ctx.progress.executed.reduce((sum, [, slot]) => sum + slot, 0),
@@ -201,6 +193,34 @@ function report(parts: Parts): ReplicaReport {
     log: parts.logBound.report(),
     inFlight: ctx.inFlight.proposals.size,
   };
+}
+
+function problemsOf(ctx: Context, status: ReplicaReport["status"], quorum: boolean): Problem[] {
+  const { identity, votingGuard } = ctx;
+  const problems: Problem[] = [];
+  const add = (code: ProblemCode, message: string | null) => {
+    if (message !== null) problems.push({ code, message });
+  };
+  if (status !== "active") {
+    add("notVoter", statusProblem(status));
+    add("corrupt", votingGuard.corruption());
+  } else add(suspensionCode(ctx), votingGuard.suspension());
+  if (problems.length === 0 && !quorum) {
+    const voters = currentLink(ctx)?.voters ?? [];
+    add("noQuorum", `only ${voters.filter((id) => !suspected(ctx, id)).length} of ${voters.length} voters can be reached`);
+  }
+  const forming = isForming(identity.chain);
+  const lag = whyNotServing(ctx) ?? (problems.length === 0 && !forming ? catchingUp(ctx) : null);
+  add(ctx.isBackingOff() ? "backingOff" : "catchingUp", lag);
+  if (forming && status === "active") add("forming", formingProblem(identity.chain));
+  return problems;
+}
+
+/** In the order of `VotingGuard.suspension`. */
+function suspensionCode({ identity, votingGuard }: Context): ProblemCode {
+  if (identity.removed) return "notVoter";
+  if (votingGuard.unsafeStore !== null) return "storeUnsafe";
+  return votingGuard.corruptRecords.size > 0 ? "corrupt" : "storageUnverified";
 }
 
 function addressedOf({ identity, clock }: Context): Addressed | null {

@@ -40,6 +40,8 @@ export const stepRefusals = {
   votersAway: "votersAway",
   /** The datacenter that would coordinate next cannot reach its own Temporal. Another datacenter may be able to coordinate. */
   withoutTemporal: "withoutTemporal",
+  /** The datacenter that is being added already has the data of a replica. */
+  storeNotEmpty: "storeNotEmpty",
 } as const;
 
 /** An error that a client can act on. The response body has `details` beside the code and the message. */

@@ -7,6 +7,7 @@ import { createReplica } from "../proposals/replica.ts";
 import type { DatabaseStore } from "../proposals/store/database.ts";
 import { within } from "../proposals/timers.ts";
 import { Contradiction } from "../protocol/assert.ts";
+import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { defaultFormats, type Formats } from "../protocol/format.ts";
 import { defaultLimits, type Limits } from "../protocol/limits.ts";
 import { type Hosts, hostname } from "./access/hosts.ts";
@@ -188,7 +189,7 @@ export function temporalSettings({ cluster, temporal, temporalApiKey }: Settings
  *
  * @returns `storeProblems`, for the readiness check
  */
-export function watchDurability(components: Components, signal: AbortSignal): () => readonly string[] {
+export function watchDurability(components: Components, signal: AbortSignal): () => readonly Problem[] {
   void keepChecking(components.safetyCheck, components.store, signal);
   void repeatCheck(components.permissions.checkOwn, signal);
   void repeatCheck(components.permissions.checkPeers, signal);
@@ -196,10 +197,12 @@ export function watchDurability(components: Components, signal: AbortSignal): ()
 }
 
 /** The present problems of the store that the replica does not report itself. */
-export function storeProblems({ store, safetyCheck, replica }: Pick<Components, "store" | "safetyCheck" | "replica">): readonly string[] {
-  if (!store.reachable()) return [`${store.database} ${store.whyUnusable()}`];
+export function storeProblems({ store, safetyCheck, replica }: Pick<Components, "store" | "safetyCheck" | "replica">): readonly Problem[] {
+  if (!store.reachable()) return [{ code: "storeUnreachable", message: `${store.database} ${store.whyUnusable()}` }];
   const { problems } = replica.report();
-  return [safetyCheck.whyUnsafe(), safetyCheck.full()].filter((why) => why !== null && !problems.includes(why)) as string[];
+  const unreported = (code: ProblemCode, message: string | null) =>
+    message === null || problems.includes(message) ? [] : [{ code, message }];
+  return [...unreported("storeUnsafe", safetyCheck.whyUnsafe()), ...unreported("storeFull", safetyCheck.full())];
 }
 
 /** Waits for `work`, up to the shutdown timeout of one component. */

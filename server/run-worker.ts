@@ -1,5 +1,6 @@
 /** A worker process: it runs the workflows of its datacenter. Not in run-server.ts, so that neither process loads the other's packages. */
 import { once } from "node:events";
+import type { Problem } from "../protocol/codes.ts";
 import { systemClock, systemRandom } from "./clock.ts";
 import { assemble, bounded, type Components, close, hostsOf, temporalSettings, watchDurability } from "./components.ts";
 import { listen, REQUEST_TIMEOUT_MS } from "./http/listen.ts";
@@ -45,7 +46,7 @@ function temporalAddress(settings: Settings): string {
   return connectionSettings(temporalSettings(settings)).connection.address;
 }
 
-async function listenForMetrics(components: Components, durability: () => readonly string[], temporalIsReachable: () => boolean) {
+async function listenForMetrics(components: Components, durability: () => readonly Problem[], temporalIsReachable: () => boolean) {
   const { settings, liveSettings, replica, store, log, metrics } = components;
   if (settings.metricsListen === null) return null;
   exportWorkerMetrics(components, temporalIsReachable);
@@ -61,7 +62,9 @@ async function listenForMetrics(components: Components, durability: () => readon
     storeAdvisories: components.safetyCheck.advisories,
     readyProblems: () => [
       ...durability(),
-      ...(temporalIsReachable() ? [] : [`Temporal cannot be reached at ${temporalAddress(settings)}`]),
+      ...(temporalIsReachable()
+        ? []
+        : [{ code: "temporalUnreachable", message: `Temporal cannot be reached at ${temporalAddress(settings)}` } as const]),
     ],
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
   };

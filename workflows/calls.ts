@@ -5,6 +5,9 @@ import { ActivityCancellationType, ActivityFailure, type ActivityOptions, isCanc
 import type { Activities } from "../activities/index.ts";
 import type { Timing } from "./messages.ts";
 
+/** Why an activity failed. `code` is the type of its failure in Temporal. */
+export type StepFailure = { readonly code: string; readonly message: string };
+
 /** An activity refused a step, and a retry would not help: the desired set or the cluster must change first. */
 export class StepRefused extends Error {
   override readonly name = "StepRefused";
@@ -55,7 +58,7 @@ export type Call<T> = {
   /** The activity's text in the timeline of Temporal's UI. */
   readonly summary: string;
   readonly run: (activities: Activities) => Promise<T>;
-  readonly onError: (message: string) => void;
+  readonly onError: (failure: StepFailure) => void;
 };
 
 /**
@@ -75,7 +78,7 @@ export async function retryUntilDone<T>({ timing, clusterId, options, summary, r
       if (isCancellation(error) || !(error instanceof ActivityFailure)) throw error;
       const { code, message, final } = describe(error);
       if (final) throw new StepRefused(code, message);
-      onError(message);
+      onError({ code, message });
     }
   }
 }
@@ -102,7 +105,7 @@ function activitiesFor(clusterId: string | undefined, options: ActivityOptions):
   return new Proxy(all, { get: (_, name: keyof Activities) => (input: unknown) => (all[name] as Named)(input, clusterId) });
 }
 
-function describe(failure: ActivityFailure): { readonly code: string; readonly message: string; readonly final: boolean } {
+function describe(failure: ActivityFailure): StepFailure & { readonly final: boolean } {
   const final = failure.retryState === RetryState.NON_RETRYABLE_FAILURE;
   const cause = failure.cause;
   if (cause instanceof ApplicationFailure) return { code: cause.type ?? "internal", message: cause.message, final };

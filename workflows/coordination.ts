@@ -2,9 +2,11 @@
 import { type CancellationScope, condition, log, patched } from "@temporalio/workflow";
 import type { ClusterView } from "../activities/view.ts";
 import type { VotersChanged } from "../activities/voters.ts";
-import { OPTIONS, retryUntilDone } from "./calls.ts";
-import { detailLine } from "./details.ts";
+import type { StageCode } from "../protocol/codes.ts";
+import { OPTIONS, retryUntilDone, type StepFailure } from "./calls.ts";
+import { detailLine, STAGE_TEXTS } from "./details.ts";
 import {
+  type ChangeStep,
   type CoordinatorInput,
   type Reconfiguration,
   type ReconfigurationPhase,
@@ -23,16 +25,17 @@ export type Fiber = {
   readonly scope: CancellationScope;
   done: boolean;
   step: NextStep | null;
+  stageCode: StageCode;
   stage: string;
   since: number;
-  error: string | null;
+  error: StepFailure | null;
 };
 
 /** A fiber's request that its replica joins or leaves the voters. */
 export type VoterRequest = {
   readonly kind: "join" | "leave";
   readonly id: number;
-  refusal: { readonly code: string; readonly message: string } | null;
+  refusal: StepFailure | null;
 };
 
 export type Coordination = {
@@ -189,7 +192,7 @@ function takeLag(c: Coordination, id: number, lag: number): void {
 }
 
 /** Reads the cluster through consensus, and retries until that succeeds. */
-export async function refresh(c: Coordination, onError: (message: string) => void): Promise<void> {
+export async function refresh(c: Coordination, onError: (failure: StepFailure) => void): Promise<void> {
   const { timing } = c;
   await inTurn(c, async () => {
     takeView(
@@ -205,28 +208,36 @@ export async function refresh(c: Coordination, onError: (message: string) => voi
   });
 }
 
-export function setStage(c: Coordination, fiber: Fiber, stage: string): void {
+export function setStage(c: Coordination, fiber: Fiber, code: StageCode, stage: string = STAGE_TEXTS[code]): void {
   if (fiber.stage !== stage) fiber.since = Date.now();
+  fiber.stageCode = code;
   fiber.stage = stage;
   fiber.error = null;
   c.wake += 1;
 }
 
-export function setError(c: Coordination, fiber: Fiber, message: string): void {
-  if (fiber.error === message) return;
-  fiber.error = message;
+export function setError(c: Coordination, fiber: Fiber, { code, message }: StepFailure): void {
+  if (fiber.error?.message === message) return;
+  fiber.error = { code, message };
   c.wake += 1;
 }
 
 /** The present state, for people and for `/v1/cluster`. */
 export function describeNow(c: Coordination): Reconfiguration {
-  const replicas = [...c.fibers.values()].filter((f) => !f.done).map((f) => progressOf(c, f));
+  const running = [...c.fibers.values()].filter((f) => !f.done);
+  const replicas = running.map((f) => progressOf(c, f));
   const { view, settledGeneration } = c.state;
   const { generation } = c.state.desired;
   // The desired set is compared with the cluster only after the cluster was read, and that needs a quorum.
   const isReading = view === null || (c.phase === "settled" && settledGeneration < generation);
   const detail = isReading ? "reading the cluster" : detailLine(replicas);
-  return { generation, settledGeneration, phase: isReading ? "checking" : c.phase, since: c.phaseSince, detail, replicas };
+  const steps = isReading ? [] : running.map((f) => stepOf(c, f));
+  return { generation, settledGeneration, phase: isReading ? "checking" : c.phase, since: c.phaseSince, detail, steps, replicas };
+}
+
+function stepOf(c: Coordination, fiber: Fiber): ChangeStep {
+  const { name, stage, lag, error } = progressOf(c, fiber);
+  return { name, code: fiber.stageCode, stage, lag, error };
 }
 
 /** Sets the phase to what the fibers do now. */
@@ -257,6 +268,7 @@ function progressOf(c: Coordination, fiber: Fiber): ReplicaProgress {
     since,
     lag: lag?.lag ?? null,
     ratePerSecond: lag?.ratePerSecond ?? null,
-    error,
+    error: error?.message ?? null,
+    errorCode: error?.code ?? null,
   };
 }

@@ -34,7 +34,7 @@ import {
   refresh,
   updatePhase,
 } from "./coordination.ts";
-import { coordinatorDetails } from "./details.ts";
+import { coordinatorDetails, STAGE_TEXTS } from "./details.ts";
 import * as messages from "./messages.ts";
 import { nextStep, unfinished, waitingOf } from "./plan.ts";
 import { isShaped } from "./shape.ts";
@@ -81,7 +81,7 @@ export async function coordinator(input: messages.CoordinatorInput): Promise<voi
     if (historyIsLong(c)) break;
     const summary = c.phase === "settled" ? "idle until the next change" : "wait for the change in progress";
     const woken = await condition(() => c.wake !== seen, c.timing.refreshMs, { summary });
-    if (!woken) await refresh(c, (message) => addHistory(c, message));
+    if (!woken) await refresh(c, ({ message }) => addHistory(c, message));
   }
   await close(c, voterLoop);
   if (c.stopped) {
@@ -141,7 +141,8 @@ function startFiber(c: Coordination, desiredId: string): void {
     scope,
     done: false,
     step: nextStep(plannable(c), desiredId),
-    stage: "starting",
+    stageCode: "starting",
+    stage: STAGE_TEXTS.starting,
     since: Date.now(),
     error: null,
   };
@@ -183,7 +184,7 @@ function handleChanges(c: Coordination): void {
   setHandler(messages.replicaStatusChanged, (status) => replicaStatusChanged(c, status), {
     description: "Sent by a replica: its new status",
   });
-  setHandler(messages.lookAgain, () => refresh(c, (message) => addHistory(c, message)), { description: "Reads the cluster again" });
+  setHandler(messages.lookAgain, () => refresh(c, ({ message }) => addHistory(c, message)), { description: "Reads the cluster again" });
   setHandler(messages.awaitSettled, (request) => awaitSettled(c, request), {
     validator: (request) => {
       if (!isShaped(request, { generation: ["number"], ms: ["number"] }))
@@ -233,7 +234,7 @@ async function change(c: Coordination, name: messages.ChangeName, argument: unkn
   if (before !== undefined) return before;
   await condition(() => c.state.view !== null);
   // The desired set is out of date then, and will be discarded. The change must be applied to the new one.
-  if (isOutdated(c, sender)) await refresh(c, (message) => addHistory(c, message));
+  if (isOutdated(c, sender)) await refresh(c, ({ message }) => addHistory(c, message));
   if (isOfAnother(c, sender))
     throw failure(
       "coordinatorUnreachable",

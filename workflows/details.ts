@@ -1,7 +1,27 @@
 /** The details that an operator reads in Temporal's UI, in Markdown. Pure. */
 
 import type { ClusterView } from "../activities/view.ts";
+import { type StepFailureCause, stepFailureCauseOf } from "../input/legacy-messages.ts";
+import type { StageCode } from "../protocol/codes.ts";
+import { stepRefusals } from "../protocol/errors.ts";
 import type { HistoryEntry, LearnProgress, Reconfiguration, ReplicaProgress } from "./messages.ts";
+
+/** The stages in words. Commands up to 0.3.0 match these texts in `detailLine`. A stage that waits gives its reason instead. */
+export const STAGE_TEXTS: Readonly<Record<StageCode, string>> = {
+  starting: "starting",
+  healthCheck: "health check",
+  registering: "registering",
+  admission: "admission",
+  learning: "learning",
+  readyToVote: "ready to vote",
+  steppingDown: "stepping down",
+  handingOver: "handing over",
+  stoppingTransfer: "telling it to stop learning",
+  leaving: "leaving",
+  updating: "updating",
+  waiting: "waiting",
+  failed: "failed",
+};
 
 export function coordinatorDetails(view: ClusterView | null, now: Reconfiguration, history: readonly HistoryEntry[]): string {
   const head = [
@@ -43,9 +63,7 @@ export function replicaDetails(id: number, p: LearnProgress): string {
   lines.push(
     `| ${p.copied} | ${p.source ?? "-"} | ${p.ratePerSecond === null ? "-" : `${p.ratePerSecond}/s`} | ${p.lag ?? "-"} | ${cell(p.error ?? "-")} |`,
   );
-  // Matches the message of proposals/membership/learn.ts. An older build of the worker says "copied anew".
-  if (/copied (again|anew)/.test(p.error ?? ""))
-    lines.push("", "No action is needed. This replica votes only once it has the same data as the others.");
+  if (p.isRestarted === true) lines.push("", "No action is needed. This replica votes only once it has the same data as the others.");
   else if (p.error !== null)
     lines.push(
       "",
@@ -59,22 +77,37 @@ function row(r: ReplicaProgress): string {
   return `| ${r.id ?? "new"} ${cell(r.name)} | ${cell(r.stage)} | ${time(r.since)} | ${r.lag ?? "-"} | ${left} | ${cell(r.error ?? "-")} |`;
 }
 
-function advise(r: ReplicaProgress): string {
-  const error = (r.error ?? "").toLowerCase();
-  if (/^temporal at /.test(error))
-    return "Its server responds, but cannot use its own Temporal. Check the address, the namespace and TLS in the server's settings and in Temporal's own config file. The change continues by itself once that works.";
-  if (/unreachable|econnrefused|timed out|timeout|enotfound/.test(error)) {
-    const correction =
-      r.id === null ? "send addReplica again with this name and the right URL" : `send updateReplica {"id":${r.id},"peerUrl":…}`;
-    return `It does not respond. Check that its server runs and can be reached at its peer URL. If the URL is wrong, ${correction}. Epoxy keeps trying, and other datacenters do not wait for this one. To abandon the change, send cancelReconfiguration.`;
+/** The cause that each type of an activity's failure stands for. */
+const CAUSES: ReadonlyMap<unknown, StepFailureCause | "withoutTemporal"> = new Map([
+  ["PeerUnreachable", "unreachable"],
+  ["requestTimeout", "unreachable"],
+  ["noQuorum", "noQuorum"],
+  ["reconfiguring", "noQuorum"],
+  [stepRefusals.votersAway, "votersAway"],
+  [stepRefusals.storeNotEmpty, "storeNotEmpty"],
+  [stepRefusals.withoutTemporal, "withoutTemporal"],
+] as const);
+
+function advise({ id, error, errorCode }: ReplicaProgress): string {
+  switch (CAUSES.get(errorCode) ?? stepFailureCauseOf(error ?? "")) {
+    case "peerWithoutTemporal":
+      return "Its server responds, but cannot use its own Temporal. Check the address, the namespace and TLS in the server's settings and in Temporal's own config file. The change continues by itself once that works.";
+    case "withoutTemporal":
+      return "The datacenter that would coordinate next does not respond, or cannot use its Temporal. The change continues by itself once both work.";
+    case "unreachable": {
+      const correction =
+        id === null ? "send addReplica again with this name and the right URL" : `send updateReplica {"id":${id},"peerUrl":…}`;
+      return `It does not respond. Check that its server runs and can be reached at its peer URL. If the URL is wrong, ${correction}. Epoxy keeps trying, and other datacenters do not wait for this one. To abandon the change, send cancelReconfiguration.`;
+    }
+    case "votersAway":
+      return "Too few of the next voters are available. Start them, or remove those that will not come back. Epoxy keeps trying.";
+    case "noQuorum":
+      return "Too few voters respond. Bring their datacenters back: every change of the members needs a majority of the current voters.";
+    case "storeNotEmpty":
+      return "Its store is not empty. Empty its Redis or PostgreSQL schema, or give the address of a server whose store is empty.";
+    case undefined:
+      return "The step is retried after a minute, or as soon as the desired set changes.";
   }
-  if (/must be there/.test(error))
-    return "Too few of the next voters are available. Start them, or remove those that will not come back. Epoxy keeps trying.";
-  if (/quorum|too few|in time/.test(error))
-    return "Too few voters respond. Bring their datacenters back: every change of the members needs a majority of the current voters.";
-  if (/another cluster|already replica|belonged|needs an empty/.test(error))
-    return "Its store is not empty. Empty its Redis or PostgreSQL schema, or give the address of a server whose store is empty.";
-  return "The step is retried after a minute, or as soon as the desired set changes.";
 }
 
 function cell(text: string): string {

@@ -1,5 +1,6 @@
 /** Names and types of the updates, signals and queries of the workflows. The server imports this file too, so it imports no workflow. */
 import { defineQuery, defineSignal, defineUpdate } from "@temporalio/workflow";
+import type { StageCode } from "../protocol/codes.ts";
 import type { Accepted, CoordinatorState, HistoryEntry, Waiting } from "./state.ts";
 
 export { searchAttributes } from "./search-attributes.ts";
@@ -49,7 +50,10 @@ export type ReplicaProgress = {
   readonly lag: number | null;
   readonly ratePerSecond: number | null;
   readonly error: string | null;
+  /** The type of the activity's failure. Older workers omit it. */
+  readonly errorCode?: string | null;
 };
+export type ChangeStep = Pick<ReplicaProgress, "name" | "stage" | "lag" | "error"> & { readonly code: StageCode };
 export type Reconfiguration = {
   readonly generation: number;
   readonly settledGeneration: number;
@@ -57,6 +61,8 @@ export type Reconfiguration = {
   /** When the cluster last became settled, or stopped being settled, in milliseconds since 1970. */
   readonly since: number;
   readonly detail: string;
+  /** What `detail` says, for programs. Older workers omit it. */
+  readonly steps?: readonly ChangeStep[];
   readonly replicas: readonly ReplicaProgress[];
 };
 export type ClusterConfigResponse = {
@@ -97,6 +103,8 @@ export type LearnProgress = {
   readonly ratePerSecond: number | null;
   readonly lag: number | null;
   readonly error: string | null;
+  /** Whether `error` says that the snapshot was discarded, and is transferred again. */
+  readonly isRestarted?: boolean;
 };
 /** Signals of a replica's workflow, which the servers of the same datacenter send. They are idempotent by learnId. */
 export const beginLearning = defineSignal<[BeginLearning]>("beginLearning");

@@ -15,7 +15,7 @@ import {
   workflowInfo,
 } from "@temporalio/workflow";
 import type { TransferPosition } from "../activities/learning.ts";
-import { OPTIONS, retryUntilDone, StepRefused } from "./calls.ts";
+import { OPTIONS, retryUntilDone, type StepFailure, StepRefused } from "./calls.ts";
 import { replicaDetails } from "./details.ts";
 import * as messages from "./messages.ts";
 import { isShaped } from "./shape.ts";
@@ -97,8 +97,8 @@ function historyIsLong(l: Learning): boolean {
 class HistoryTooLong extends Error {}
 
 /** Called between two rounds of retries. Requests keep arriving while a step fails, and Temporal limits the signals of one run. */
-function onRoundFailed(l: Learning, error: string): void {
-  show(l, { error });
+function onRoundFailed(l: Learning, { message }: StepFailure): void {
+  show(l, { error: message });
   if (historyIsLong(l) && patched("continue-as-new-while-retrying")) throw new HistoryTooLong();
 }
 
@@ -157,7 +157,7 @@ async function learnInScope(l: Learning, request: messages.BeginLearning): Promi
 }
 
 async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, scope: CancellationScope): Promise<void> {
-  const onError = (error: string) => onRoundFailed(l, error);
+  const onError = (failure: StepFailure) => onRoundFailed(l, failure);
   if (l.progress.stage !== "reporting") {
     if (!l.copyDone) l.copyDone = await transferSnapshot(l, learnId, sources, scope);
     if (!l.copyDone) return;
@@ -187,7 +187,7 @@ async function learn(l: Learning, { learnId, sources }: messages.BeginLearning, 
 
 /** Transfers the snapshot in chunks. False if the run has to end first, or the transfer was cancelled. */
 async function transferSnapshot(l: Learning, learnId: string, sources: readonly number[], scope: CancellationScope): Promise<boolean> {
-  const onError = (error: string) => onRoundFailed(l, error);
+  const onError = (failure: StepFailure) => onRoundFailed(l, failure);
   for (;;) {
     const from = l.position;
     const summary = from === null ? "start the snapshot transfer" : `continue the snapshot transfer after ${from.copied} records`;
@@ -212,6 +212,7 @@ async function transferSnapshot(l: Learning, learnId: string, sources: readonly 
       cursor,
       ratePerSecond: problem === undefined ? ratePerSecond : null,
       error: problem ?? null,
+      ...(problem === undefined ? {} : { isRestarted: true }),
     });
     if (done) return true;
     if (historyIsLong(l)) return false;
@@ -223,6 +224,8 @@ function positionOf({ source, cursor, copied }: messages.LearnProgress): Transfe
 }
 
 function show(l: Learning, change: Partial<messages.LearnProgress>): void {
-  l.progress = { ...l.progress, ...change };
+  const { isRestarted: _, ...withoutMark } = l.progress;
+  // The mark belongs to the error, and ends with it.
+  l.progress = { ...(change.error === undefined ? l.progress : withoutMark), ...change };
   setCurrentDetails(replicaDetails(l.input.id, l.progress));
 }

@@ -2,10 +2,11 @@
 import { CancellationScope, condition, sleep } from "@temporalio/workflow";
 import type { Activities } from "../activities/index.ts";
 import type { ClusterView } from "../activities/view.ts";
+import type { StageCode } from "../protocol/codes.ts";
 import { stepRefusals } from "../protocol/errors.ts";
 import { learnIdOf } from "../protocol/members.ts";
 import type { Member } from "../protocol/types.ts";
-import { OPTIONS, retryUntilDone, StepRefused, tryBriefly } from "./calls.ts";
+import { OPTIONS, retryUntilDone, type StepFailure, StepRefused, tryBriefly } from "./calls.ts";
 import {
   addHistory,
   type Coordination,
@@ -43,9 +44,9 @@ export async function runFiber(c: Coordination, fiber: Fiber): Promise<void> {
 
 /** Waits after a refused step. If the fiber ended instead, the main loop would start it again at once. */
 async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promise<void> {
-  if (refusal.code === stepRefusals.notCoordinator) return refresh(c, (message) => setError(c, fiber, message));
+  if (refusal.code === stepRefusals.notCoordinator) return refresh(c, (failure) => setError(c, fiber, failure));
   setStage(c, fiber, "failed");
-  setError(c, fiber, refusal.message);
+  setError(c, fiber, refusal);
   // The step is retried every minute. Recording every refusal would soon fill the history.
   const last = c.state.history.findLast(({ text }) => text.startsWith(`${fiber.desiredId}: `));
   const text = `${fiber.desiredId}: ${refusal.message}`;
@@ -55,7 +56,7 @@ async function hold(c: Coordination, fiber: Fiber, refusal: StepRefused): Promis
     summary: "wait before retrying a refused step",
   });
   // Nothing else reads the cluster during this wait, and the datacenter's Temporal may be back.
-  if (refusal.code === stepRefusals.withoutTemporal) await refresh(c, (message) => setError(c, fiber, message));
+  if (refusal.code === stepRefusals.withoutTemporal) await refresh(c, (failure) => setError(c, fiber, failure));
 }
 
 async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<void> {
@@ -82,14 +83,14 @@ async function runStep(c: Coordination, fiber: Fiber, step: NextStep): Promise<v
       return drop(c, fiber, step.id);
     case "wait":
       if (step.whileReachable === undefined) return wait(c, fiber, step, step.reason);
-      setStage(c, fiber, step.reason);
+      setStage(c, fiber, "waiting", step.reason);
       return waitWhileReachable(c, fiber, step, step.whileReachable);
   }
 }
 
 /** Waits until the next step is another one. */
 function wait(c: Coordination, fiber: Fiber, step: NextStep, reason: string): Promise<void> {
-  setStage(c, fiber, reason);
+  setStage(c, fiber, "waiting", reason);
   return condition(() => isOver(c, fiber, step));
 }
 
@@ -100,9 +101,9 @@ function isOver(c: Coordination, fiber: Fiber, step: NextStep): boolean {
 /** Waits until the next step is another one, and polls the cluster meanwhile, since no event reports the failure of replica `id`. */
 async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep, id: number): Promise<void> {
   const poll = async () => {
-    await refresh(c, (message) => setError(c, fiber, message));
+    await refresh(c, (failure) => setError(c, fiber, failure));
     // This clears the last error.
-    setStage(c, fiber, fiber.stage);
+    setStage(c, fiber, fiber.stageCode, fiber.stage);
   };
   await poll();
   if (isOver(c, fiber, step)) return;
@@ -120,10 +121,10 @@ async function waitWhileReachable(c: Coordination, fiber: Fiber, step: NextStep,
  * datacenter that is down, nobody could change the members any more, or even undo this.
  */
 async function waitForSuccessor(c: Coordination, fiber: Fiber, step: NextStep, to: number): Promise<void> {
-  setStage(c, fiber, `waits for replica ${to}, which will have the coordinator next, but does not answer`);
+  setStage(c, fiber, "waiting", `waits for replica ${to}, which will have the coordinator next, but does not answer`);
   const summary = `wait until ${nameOf(c, to)} responds, to hand the coordinator over`;
   if (await condition(() => isOver(c, fiber, step), c.timing.pollMaxMs, { summary })) return;
-  await refresh(c, (message) => setError(c, fiber, message));
+  await refresh(c, (failure) => setError(c, fiber, failure));
 }
 
 function wantedOf(c: Coordination, fiber: Fiber): Wanted {
@@ -133,8 +134,8 @@ function wantedOf(c: Coordination, fiber: Fiber): Wanted {
 }
 
 async function check(c: Coordination, fiber: Fiber, entry: Wanted): Promise<void> {
-  setStage(c, fiber, "health check");
-  const onError = (message: string) => setError(c, fiber, message);
+  setStage(c, fiber, "healthCheck");
+  const onError = (failure: StepFailure) => setError(c, fiber, failure);
   const { ticket: desiredId, id, name, peerUrl, apiUrl, voter } = entry;
   const { incarnation } = await retryUntilDone({
     timing: c.timing,
@@ -180,14 +181,14 @@ async function update(c: Coordination, fiber: Fiber, { id, name, peerUrl, apiUrl
 async function change(
   c: Coordination,
   fiber: Fiber,
-  stage: string,
+  stage: StageCode,
   summary: string,
   run: (a: Activities) => Promise<ClusterView>,
 ): Promise<void> {
   setStage(c, fiber, stage);
   const { timing } = c;
   const { clusterId } = plannable(c).view;
-  const onError = (message: string) => setError(c, fiber, message);
+  const onError = (failure: StepFailure) => setError(c, fiber, failure);
   await inTurn(c, async () => takeView(c, await retryUntilDone({ timing, clusterId, options: OPTIONS.change, summary, run, onError })));
 }
 
@@ -199,7 +200,7 @@ async function learn(c: Coordination, fiber: Fiber, id: number, entry: Wanted): 
     if (member === undefined) return;
     await requestLearning(c, fiber, member, entry.peerUrl);
     if (await condition(isDone, pollMs, { summary: `wait for the snapshot transfer to ${member.name}` })) return;
-    await refresh(c, (message) => setError(c, fiber, message));
+    await refresh(c, (failure) => setError(c, fiber, failure));
     if (isDone()) return;
   }
 }
@@ -215,7 +216,7 @@ async function requestLearning(c: Coordination, fiber: Fiber, member: Member, ur
     options: OPTIONS.notify,
     summary: `start the snapshot transfer to ${member.name}`,
     run: (a) => a.beginLearning(input),
-    onError: (message) => setError(c, fiber, message),
+    onError: (failure) => setError(c, fiber, failure),
   });
   // This clears the last error.
   setStage(c, fiber, "learning");
@@ -223,7 +224,7 @@ async function requestLearning(c: Coordination, fiber: Fiber, member: Member, ur
 
 /** Requests a change of the voters and waits for it. Only voters.ts changes epochs. */
 async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequest["kind"], id: number): Promise<void> {
-  setStage(c, fiber, kind === "join" ? "ready to vote" : "stepping down");
+  setStage(c, fiber, kind === "join" ? "readyToVote" : "steppingDown");
   const request: VoterRequest = { kind, id, refusal: null };
   c.voterRequests.set(fiber.desiredId, request);
   try {
@@ -241,7 +242,7 @@ async function requestVoterChange(c: Coordination, fiber: Fiber, kind: VoterRequ
 /** Gives the coordinator to another datacenter, with all requests that are not carried out yet. No request is accepted from then on. */
 async function handOver(c: Coordination, fiber: Fiber, to: number): Promise<void> {
   try {
-    await change(c, fiber, "handing over", `hand the coordinator over to ${nameOf(c, to)}`, (a) => {
+    await change(c, fiber, "handingOver", `hand the coordinator over to ${nameOf(c, to)}`, (a) => {
       c.handingOver = true;
       const waiting = waitingOf(c.state.desired);
       const pending = waiting.wanted.length === 0 ? [] : [{ name: "goOnWith", argument: waiting }];
@@ -268,7 +269,7 @@ async function drop(c: Coordination, fiber: Fiber, id: number): Promise<void> {
   if (voters.includes(id)) return;
   const member = members.members.find((m) => m.id === id);
   if (member?.incarnation != null && member.voter) {
-    setStage(c, fiber, "telling it to stop learning");
+    setStage(c, fiber, "stoppingTransfer");
     await tryBriefly(clusterId, `cancel the snapshot transfer to ${member.name}`, (a) =>
       a.abortLearning({ id, learnId: learnIdOf(member) }),
     );

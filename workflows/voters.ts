@@ -3,7 +3,7 @@
  */
 import { CancellationScope, condition, isCancellation } from "@temporalio/workflow";
 import { stepRefusals } from "../protocol/errors.ts";
-import { OPTIONS, retryUntilDone, StepRefused } from "./calls.ts";
+import { OPTIONS, retryUntilDone, type StepFailure, StepRefused } from "./calls.ts";
 import { type Coordination, nameOf, patchPlan, plannable, refresh, setError, takeVoters, type VoterRequest } from "./coordination.ts";
 import { type NextStep, plannedVoters } from "./plan.ts";
 
@@ -66,10 +66,10 @@ async function changeTo(
   requests: readonly (readonly [string, VoterRequest])[],
 ): Promise<"tried" | "away"> {
   const withdrawn = () => c.closing || requests.some(([desiredId, request]) => c.voterRequests.get(desiredId) !== request);
-  const onError = (message: string) => {
+  const onError = (failure: StepFailure) => {
     for (const [desiredId] of requests) {
       const fiber = c.fibers.get(desiredId);
-      if (fiber !== undefined) setError(c, fiber, message);
+      if (fiber !== undefined) setError(c, fiber, failure);
     }
   };
   const { clusterId, epoch } = plannable(c).view;
@@ -92,7 +92,7 @@ async function changeTo(
   } catch (error) {
     scope.cancel();
     if (error instanceof StepRefused && error.code === stepRefusals.votersAway) {
-      onError(error.message);
+      onError(error);
       return "away";
     }
     if (error instanceof StepRefused) {

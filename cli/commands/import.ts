@@ -10,6 +10,7 @@ import { EntryDecoder } from "../../input/entries.ts";
 import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
 import { InputError } from "../../input/input-error.ts";
+import { NotJsonAtAll } from "../../input/json.ts";
 import { jsonValuesOf } from "../../input/json-values.ts";
 import { quantity } from "../../input/quantity.ts";
 import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts";
@@ -47,8 +48,6 @@ const REQUESTS_MAX = 4;
 /** How long an import that has begun keeps retrying until a datacenter accepts its requests. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
-/** An input that is wrong from its first character is another kind of file, such as etcdctl's plain output, and not broken JSON. */
-const NOT_JSON_AT_ALL = /^it is not JSON: line 1, column 1:/;
 const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 const TOO_MANY_REPEATS =
   "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
@@ -225,8 +224,7 @@ async function* entriesOf({ name, isPipe, read }: Source, options: Options, warn
     if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
     if (options.prune && !isDelimited && lastByte === CLOSING_BRACE) throw new InputError(UNTERMINATED);
   } catch (error) {
-    if (error instanceof InputError)
-      throw new UsageError(`${name}: ${error.message}${NOT_JSON_AT_ALL.test(error.message) ? HOW_TO_EXPORT : ""}`);
+    if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}${error instanceof NotJsonAtAll ? HOW_TO_EXPORT : ""}`);
     throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
   }
 }

@@ -65,9 +65,8 @@ export function readCa(folder: string): FolderCa {
   const name = /^CN=(Epoxy CA \w+)$/.exec(certificate.subject)?.[1];
   if (name === undefined)
     throw new CommandError(`${certPath} was not written by \`epoxy secrets generate\`: issue certificates with that CA's own tools`);
-  const [problem] = validityProblems(certificate);
-  if (problem !== undefined)
-    throw new CommandError(`${certPath} ${problem.replace("renew it", "rotate the CA, as SECURITY.md describes")}`);
+  const [problem] = validityProblems(certificate, Date.now(), "rotate the CA, as SECURITY.md describes");
+  if (problem !== undefined) throw new CommandError(`${certPath} ${problem}`);
   return { name, cert: text, certificate, privateKey, publicKey: createPublicKey(privateKey) };
 }
 

@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { NothingHappened, OutcomeUnknown } from "../../epoxy-client/src/core/errors.ts";
 import { otherClusterCode } from "../../epoxy-client/src/transport/cluster-id.ts";
+import { httpsHint } from "../../epoxy-client/src/transport/outcome.ts";
 
 export type Tone = "good" | "warning" | "bad" | "neutral";
 
@@ -37,7 +38,7 @@ export function messageOf(error: unknown): string {
     return "a proxy in front of this server refused the request with status 401: reload the page to sign in to it. If it uses basic authentication, it cannot be combined with Epoxy's tokens, since both use the Authorization header";
   if (error instanceof NothingHappened && error.status === 401)
     return "this server no longer accepts this tab's token: reload the page to sign in again";
-  return error instanceof Error ? error.message.replace(/\. If the server uses TLS.*/s, "") : String(error);
+  return error instanceof Error ? error.message.replace(httpsHint, "") : String(error);
 }
 
 /** Epoxy's own 401 has its error code. */

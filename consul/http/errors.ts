@@ -1,6 +1,7 @@
 /** Turns each failure into the status and the text that Consul's clients expect. */
 import type { FastifyError, FastifyReply, FastifyRequest } from "fastify";
 import { RequestError } from "../../epoxy-client/src/core/errors.ts";
+import { isUnknownField } from "../../input/legacy-messages.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { tooLarge } from "../rules/bodies.ts";
 import { Refusal } from "../rules/refusal.ts";
@@ -22,10 +23,11 @@ function refusalOf(error: unknown, request: FastifyRequest): Refusal {
   return new Refusal(500, "The gateway failed unexpectedly: see its log");
 }
 
-function explain({ code, status, outcome, message, endpoint }: RequestError): string {
+function explain(error: RequestError): string {
+  const { code, status, outcome, message, endpoint } = error;
   if (outcome === "unknown") return `The write may have been applied, or may still be: ${message}`;
   if (code === "otherCluster") return `${endpoint} now belongs to another cluster: after a restore, restart the gateway`;
   if (status === 401 || status === 403) return `Epoxy refuses the gateway, which needs a write token for all keys: ${message}`;
-  if (status === 400 && message.includes("tombstones")) return `${endpoint} is too old for the gateway's prefix reads: upgrade it`;
+  if (isUnknownField(error, "tombstones")) return `${endpoint} is too old for the gateway's prefix reads: upgrade it`;
   return `Epoxy did not serve the request: ${message}`;
 }

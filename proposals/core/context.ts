@@ -129,6 +129,7 @@ export function assertFormat(ctx: Context, format: number, what: string): void {
   throw new EpoxyError(
     "notReady",
     `${what} need format ${format} of the cluster, which has format ${own}: run epoxy members upgrade; nothing was proposed`,
+    { reason: "formatTooOld" },
   );
 }
 

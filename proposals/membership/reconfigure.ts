@@ -109,7 +109,7 @@ async function awaitQuorums(ctx: Context, groups: readonly (readonly ReplicaId[]
     if (ctx.clock.monotonicMs() >= untilMs || ctx.stop.signal.aborted) {
       const unavailable = lacking.filter(isUnavailable);
       const need = thresholds(lacking.length).slow;
-      // workflows/details.ts matches this message by "must be there".
+      // Workers up to 0.3.0 match this message by "must be there".
       const lack = `of the voters ${lacking.join(", ")} at least ${need} must be there, and ${unavailable.join(", ")} cannot be reached, are receiving a snapshot or are far behind`;
       throw new EpoxyError("noQuorum", `${lack}; nothing was changed`, { away: unavailable });
     }

@@ -42,9 +42,9 @@ export function certificateProblems(certificate: X509Certificate, url: string, n
   ];
 }
 
-export function validityProblems({ validFrom, validTo }: X509Certificate, nowMs = Date.now()): string[] {
+export function validityProblems({ validFrom, validTo }: X509Certificate, nowMs = Date.now(), ifExpired = "renew it"): string[] {
   return [
-    ...(Date.parse(validTo) < nowMs ? [`has expired on ${dayOf(validTo)}: renew it`] : []),
+    ...(Date.parse(validTo) < nowMs ? [`has expired on ${dayOf(validTo)}: ${ifExpired}`] : []),
     ...(Date.parse(validFrom) > nowMs ? [`is not valid before ${dayOf(validFrom)}: check the clock of this machine`] : []),
   ];
 }

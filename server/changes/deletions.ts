@@ -30,7 +30,7 @@ export async function findDeletions(deps: Deps, isWanted: (key: Key) => boolean,
   const { format } = replica.report();
   if (format < FIRST_FORMAT.changeDetails) {
     const message = `deleted values are recorded from format ${FIRST_FORMAT.changeDetails} of the cluster on, which has format ${format}`;
-    throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`);
+    throw new EpoxyError("notReady", `${message}: run epoxy members upgrade`, { reason: "formatTooOld" });
   }
   const stream = `${streamName(deps)}:`;
   const newest = new Map<Key, DeletionsPage["deletions"][number]>();

@@ -69,6 +69,8 @@ export type OwnView = Partial<Outlook> & {
   readonly voters?: readonly number[];
   /** Why the datacenter cannot serve; empty when it can. */
   readonly problems: readonly string[];
+  /** The code of each problem. Older builds omit them. */
+  readonly problemCodes?: readonly string[];
   /** Problems of its store that leave it ready. Older builds omit them. */
   readonly warnings?: readonly string[];
   /** Older builds omit them. */
@@ -248,7 +250,16 @@ async function jsonAt(agent: Agent, url: string, options: Omit<Dispatcher.Reques
   // Epoxy's errors always have a code. Those of a proxy that forwards only some paths have none.
   const isUnknown = statusCode === 404 ? error?.instance === undefined : error?.code === undefined && [401, 403, 405].includes(statusCode);
   const code = isUnknown ? UNKNOWN_PATH : String(error?.code ?? `http${statusCode}`);
-  throw new PeerRefused(statusCode, code, `${url} responded with ${statusCode}${error?.message === undefined ? "" : `: ${error.message}`}`);
+  throw new QueryRefused(url, statusCode, code, error?.message === undefined ? null : String(error.message));
+}
+
+export class QueryRefused extends PeerRefused {
+  /** The message of the response, without the URL and the status. */
+  readonly peerMessage: string;
+  constructor(url: string, status: number, code: string, message: string | null) {
+    super(status, code, `${url} responded with ${status}${message === null ? "" : `: ${message}`}`);
+    this.peerMessage = message ?? this.message;
+  }
 }
 
 function under(base: string, path: string): string {

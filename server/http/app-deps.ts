@@ -2,10 +2,11 @@ import type { FastifyBaseLogger } from "fastify";
 import type { buildConnector } from "undici";
 import type { Replica } from "../../proposals/api.ts";
 import type { Advisory, Clock, Meter, Random, Store } from "../../proposals/ports.ts";
+import type { Problem } from "../../protocol/codes.ts";
 import type { Formats } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { MemberFields } from "../../protocol/parse-member.ts";
-import type { ReplicaProgress } from "../../workflows/messages.ts";
+import type { ChangeStep, ReplicaProgress } from "../../workflows/messages.ts";
 import type { Hosts } from "../access/hosts.ts";
 import type { Live } from "../access/live.ts";
 import type { Origins } from "../access/origins.ts";
@@ -26,6 +27,8 @@ export type ReconfigurationView = {
   readonly workflowUrl: string | null;
   /** What each datacenter in the change does or waits for. */
   readonly replicas: readonly ReplicaProgress[];
+  /** Absent if an older worker responded. */
+  readonly steps?: readonly ChangeStep[];
 };
 
 export type AppDeps = {
@@ -85,7 +88,7 @@ export type AppDeps = {
   /** Moves the coordinator here after its datacenter is permanently lost. Resolves with its generation, or 0 if it does not respond. */
   readonly takeover: (timeoutMs: number) => Promise<number>;
   /** Reasons why this process cannot serve that the replica does not report itself, such as the settings of its database. Empty when it can. */
-  readonly readyProblems: () => readonly string[];
+  readonly readyProblems: () => readonly Problem[];
   readonly storeAdvisories?: () => readonly Advisory[];
   /** Whether the server is shutting down. Responses then close their connection, so that clients reconnect through their load balancer. */
   readonly isDraining?: () => boolean;

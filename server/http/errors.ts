@@ -10,6 +10,7 @@ import { EpoxyError, ERRORS, type ErrorCode } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Guard, Route } from "../access/guards.ts";
+import { unknownField } from "./json.ts";
 
 export type ErrorBody = { readonly error: { readonly code: ErrorCode; readonly message: string; readonly [detail: string]: unknown } };
 
@@ -54,7 +55,8 @@ function validationError(error: FastifyError): EpoxyError {
   if (first === undefined) return new EpoxyError("badRequest", error.message);
   const path = first.instancePath.replace(/\/(\d+)/g, "[$1]").replaceAll("/", ".");
   const where = `${part}${path}`;
-  return new EpoxyError("badRequest", `${where} ${complaint(first)}`, { where });
+  const { additionalProperty: name } = first.params;
+  return new EpoxyError("badRequest", `${where} ${complaint(first)}`, { where, ...(typeof name === "string" ? unknownField(name) : {}) });
 }
 
 type Complaint = NonNullable<FastifyError["validation"]>[number] & { readonly parentSchema?: { readonly properties?: object } };
@@ -180,8 +182,8 @@ export function handleClientError(error: Error & { readonly code?: string }, soc
 }
 
 /** Sends an error response to a request that Fastify never sees, and closes the connection. */
-export function refuseOnSocket(socket: Socket, code: ErrorCode, message: string): void {
-  const body = JSON.stringify(errorBody(code, message));
+export function refuseOnSocket(socket: Socket, code: ErrorCode, message: string, details: Refusal["details"] = {}): void {
+  const body = JSON.stringify(errorBody(code, message, details));
   socket.end(
     `HTTP/1.1 ${ERRORS[code].status} Refused\r\ncontent-type: application/json; charset=utf-8\r\ncache-control: no-store\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`,
   );

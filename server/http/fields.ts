@@ -1,7 +1,7 @@
 /** Checks a JSON body by hand. A missing or unknown field is a 400 that says where. */
 import { unknownName } from "../../input/nearest-name.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
-import { expected } from "./json.ts";
+import { expected, unknownField } from "./json.ts";
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -21,7 +21,10 @@ export function asList(json: unknown, where: string): readonly unknown[] {
 export function onlyFields(fields: Fields, known: readonly string[], where: string): Fields {
   for (const name in fields) {
     if (!known.includes(name))
-      throw new EpoxyError("badRequest", `${where} has a field that is not known: ${unknownName(name, known)}`, { where });
+      throw new EpoxyError("badRequest", `${where} has a field that is not known: ${unknownName(name, known)}`, {
+        where,
+        ...unknownField(name),
+      });
   }
   return fields;
 }

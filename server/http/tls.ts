@@ -34,6 +34,8 @@ export type ClientPolicy = {
   readonly remedy: string;
   /** The routes that need no certificate. */
   readonly exempt: readonly string[];
+  /** The details of a refusal. */
+  readonly details?: { readonly reason: string };
 };
 export const PEER_CLIENTS: ClientPolicy = { caSetting: "peer-tls-ca", remedy: "set peer-tls-cert and peer-tls-key there", exempt: [] };
 /** The probes of Kubernetes and of most load balancers cannot present a certificate. */
@@ -41,6 +43,7 @@ export const API_CLIENTS: ClientPolicy = {
   caSetting: "api-tls-ca",
   remedy: "connect with such a certificate and its key",
   exempt: ["/healthz", "/readyz"],
+  details: { reason: "clientCertificate" },
 };
 
 /** Fastify's `https` option. The application must also get `addTls`, which enforces mutual TLS. */
@@ -74,7 +77,7 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
     if (refusal === null) return false;
     if (refusal !== undefined) logRefusal(socket, refusal);
     // A connection gets one response. Pipelined requests would otherwise pile up behind it.
-    if (refusal !== undefined && socket.writable) refuseOnSocket(socket, "unauthenticated", refusal);
+    if (refusal !== undefined && socket.writable) refuseOnSocket(socket, "unauthenticated", refusal, policy.details);
     else socket.destroy();
     return true;
   });

@@ -101,6 +101,7 @@ export async function ownView(
   const atMs = deps.clock.monotonicMs();
   const [figures, reconfiguration, worker] = await Promise.all([deps.figures(), getReconfiguration(), hasWorker(deps)]);
   const { unexecuted, frozenEpoch } = report;
+  const ofProcess = deps.readyProblems();
   return {
     clusterId: report.clusterId,
     id: report.self,
@@ -112,7 +113,8 @@ export async function ownView(
     status: report.status,
     epoch: report.epoch,
     voters: report.voters,
-    problems: [...deps.readyProblems(), ...report.problems],
+    problems: [...ofProcess.map(({ message }) => message), ...report.problems],
+    problemCodes: [...ofProcess.map(({ code }) => code), ...report.problemCodes],
     warnings: report.warnings ?? [],
     advisories: advisoriesOf(deps, report),
     settingsProblems: (await deps.settingsProblems?.()) ?? [],

@@ -56,11 +56,12 @@ async function queryReconfiguration(
   const workflowId = messages.coordinatorWorkflowId(cluster);
   const handle = client.workflow.getHandle<typeof coordinator>(workflowId);
   try {
-    const { generation, phase, since, detail, replicas } = await handle.query(messages.reconfiguration);
+    const { generation, phase, since, detail, replicas, steps } = await handle.query(messages.reconfiguration);
     const base = uiUrl?.replace(/(?<!\/)\/+$/, "");
     const workflowUrl =
       base === undefined ? null : `${base}/namespaces/${encodeURIComponent(namespace)}/workflows/${encodeURIComponent(workflowId)}`;
-    return { generation, phase: phase === "freezing" ? await finerPhase(handle) : phase, since, detail, workflowUrl, replicas };
+    const view = { generation, phase: phase === "freezing" ? await finerPhase(handle) : phase, since, detail, workflowUrl, replicas };
+    return steps === undefined ? view : { ...view, steps };
   } catch (error) {
     // Temporal refuses a query while another one waits for the next workflow task.
     if (grpcCode(error) === GRPC.resourceExhausted && performance.now() < endMs) {

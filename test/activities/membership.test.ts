@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MockActivityEnvironment } from "@temporalio/testing";
 import { createActivities } from "../../activities/index.ts";
+import { stepFailureCauseOf } from "../../input/legacy-messages.ts";
 import { learnIdOf } from "../../protocol/members.ts";
 import { noLog as log } from "../support/log.ts";
 import { createFakeCluster, fakeReplica, newMember } from "../workflows/support/cluster.ts";
@@ -67,4 +68,18 @@ test("a snapshot transfer does not register new storage for a member that a line
   const request = { id: 4, url, learnId: learnIdOf({ id: 4 as never, incarnation }), sources: [1] };
   await assert.rejects(new MockActivityEnvironment().run(beginLearning, request), /replica 4 has voted/);
   assert.equal(cluster.members.members.find(({ id }) => id === 4)?.incarnation, "store-4");
+});
+
+test("the health check refuses a store that is not empty with a code, and with the words that older workflows match", async () => {
+  const { cluster, activities, run } = withLearners();
+  const stores = [
+    { clusterId: "another", replica: 1, incarnation: "a" },
+    { clusterId: cluster.clusterId, replica: 2, incarnation: "a" },
+    { clusterId: "", replica: 0, incarnation: "store-5" },
+  ];
+  for (const store of stores) {
+    cluster.stores.set("http://new", store);
+    const { type, message } = await run(() => activities.healthCheck({ peerUrl: "http://new", id: null })).catch((error) => error);
+    assert.deepEqual([type, stepFailureCauseOf(message)], ["storeNotEmpty", "storeNotEmpty"]);
+  }
 });

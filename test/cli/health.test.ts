@@ -37,7 +37,7 @@ const states: readonly (readonly [string, Partial<ReplicaReport>, readonly strin
 ];
 for (const [name, report, problems, codes] of states) {
   test(`--live, --allow-joining and the default exit with the expected codes for ${name}`, async (t) => {
-    const { url } = await serve(t, report, { readyProblems: () => problems });
+    const { url } = await serve(t, report, { readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })) });
     const ran = await Promise.all([["--live"], ["--allow-joining"], []].map((flags) => runCli(["health", "--api", url, ...flags])));
     assert.deepEqual(
       ran.map(({ code }) => code),
@@ -48,7 +48,7 @@ for (const [name, report, problems, codes] of states) {
 
 test("/readyz names the store first, lists what it has excluded, and refuses only an unknown exclusion", async (t) => {
   let problems = ["Redis cannot be reached"];
-  const { app } = await serve(t, joining, { readyProblems: () => problems });
+  const { app } = await serve(t, joining, { readyProblems: () => problems.map((message) => ({ code: "storeUnreachable", message })) });
   assert.deepEqual((await app.inject("/readyz?nocache=1")).json().reasons, ["Redis cannot be reached", "this replica is joining"]);
   problems = [];
   const { ready, excluded } = (await app.inject("/readyz?exclude=joining")).json();

@@ -149,7 +149,7 @@ test("init reports every unmet precondition, and changes nothing", async (t) => 
   await refuses(all, 1, /dc-3 has the cluster name other .*; dc-1 and dc-3 have the same apiUrl/);
   await serve(3, { formats: { newest: 1 } });
   await refuses(all, 1, /dc-3 runs another release than dc-/);
-  await serve(3, { readyProblems: () => ["appendfsync is not always"] });
+  await serve(3, { readyProblems: () => [{ code: "storeUnsafe", message: "appendfsync is not always" }] });
   await refuses(all, 4, /dc-3 is not ready: appendfsync is not always/);
   await loseDisk(3, { hasWorker: false });
   await closePeerPort(1);

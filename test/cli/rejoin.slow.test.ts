@@ -55,7 +55,7 @@ test("--wait retries while the datacenter is starting, but not after another err
   await loseDisk(3);
   // More than the four attempts of one request.
   const problems = Array(6).fill("it is starting");
-  await serve(3, { readyProblems: () => problems.splice(0, 1) });
+  await serve(3, { readyProblems: () => problems.splice(0, 1).map((message) => ({ code: "storeUnreachable", message })) });
   coordinator.refusal = new EpoxyError("badRequest", "the coordinator refuses");
   const { code, stderr } = await run(2, "members", "rejoin", "dc-3", "--wait");
   assert.equal(code, 1, stderr);
@@ -71,7 +71,7 @@ test("rejoin changes nothing unless the datacenter runs with an empty store and 
   };
   assert.equal(await rejoin("dc-1"), "0 dc-1 has its data; nothing was changed\n");
   assert.match(await rejoin("lima"), /^1 .*lima is not a member \(there are dc-1, dc-2, dc-3\)/);
-  await serve(1, { readyProblems: () => ["it was rolled back"] });
+  await serve(1, { readyProblems: () => [{ code: "storageUnverified", message: "it was rolled back" }] });
   assert.match(await rejoin("dc-1"), /^1 .*has its data, but does not serve \(it was rolled back\). To rejoin, stop it, empty its store/);
   await loseDisk(1, { hasWorker: false });
   assert.match(await rejoin("dc-1"), /^4 .*nothing was changed: dc-1 has no worker/);

@@ -1,6 +1,7 @@
 /** The summary of `status` and `doctor` for clusters of every shape. The servers are stubs, because most of these states are transient. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { problemCodesOf } from "../../input/legacy-messages.ts";
 import { runCli, startStub } from "./api-stub.ts";
 
 type Datacenter = {
@@ -11,6 +12,8 @@ type Datacenter = {
   readonly isDown?: boolean;
   readonly apiIsDown?: boolean;
   readonly problems?: readonly string[];
+  /** Older servers omit them. */
+  readonly codes?: readonly string[];
   readonly warnings?: readonly string[];
   readonly silent?: readonly number[];
   readonly own?: object;
@@ -37,13 +40,13 @@ async function serve(t: TestContext, datacenters: readonly Datacenter[], more: o
     return { ...each, id: i + 1, votes, status: votes ? "active" : "learning", problems: each.problems ?? [] };
   });
   const voters = all.filter(({ votes }) => votes).map(({ id }) => id);
-  const overview = all.map(({ id, isDown, status, problems, silent = [], own }) => {
+  const overview = all.map(({ id, isDown, status, problems, codes, silent = [], own }) => {
     const peers = all
       .filter((peer) => peer.id !== id)
       .map((peer) => ({ id: peer.id, reachable: !peer.isDown && !silent.includes(peer.id) }));
     return isDown
       ? { id, own: null, error: "ECONNREFUSED" }
-      : { id, own: { status, epoch: 4, problems, peers, voters, ...own }, error: null };
+      : { id, own: { status, epoch: 4, problems, problemCodes: codes, peers, voters, ...own }, error: null };
   });
   const replicas: object[] = [];
   const cluster = {
@@ -56,13 +59,16 @@ async function serve(t: TestContext, datacenters: readonly Datacenter[], more: o
     reconfiguration: settled,
   };
   const urls: string[] = [];
-  for (const { id, listed = "active", status, problems: reasons, warnings, store, isDown, apiIsDown } of all) {
+  for (const { id, listed = "active", status, problems: reasons, codes, warnings, store, isDown, apiIsDown } of all) {
     const stub = await startStub(({ url }) => {
       if (isDown || apiIsDown) return "reset";
       if (url === "/console/overview") return { status: 200, body: { datacenters: overview } };
       if (url !== "/readyz") return { status: 200, body: { ...cluster, replicas, ...more } };
       if (reasons.length === 0) return { status: 200, body: { ready: true, id, status, epoch: 4, store, warnings } };
-      return { status: 503, body: { error: { code: "notReady", reasons }, ready: false, reasons, id, status, epoch: 4, store } };
+      return {
+        status: 503,
+        body: { error: { code: "notReady", reasons }, ready: false, reasons, reasonCodes: codes, id, status, epoch: 4, store },
+      };
     });
     t.after(() => stub.close());
     urls.push(stub.url);
@@ -118,6 +124,18 @@ const cases: readonly (readonly [readonly Datacenter[], number, string])[] = [
 for (const [datacenters, code, summary] of cases) {
   test(`status --check of ${datacenters.length} datacenters: ${summary}`, async (t) => {
     const run = await serve(t, datacenters);
+    assert.deepEqual(await run("status", "--check"), { code, stdout: `${summary}\n`, stderr: "" });
+  });
+}
+
+for (const [datacenters, code, summary] of cases.filter(([all]) => all.some(({ problems }) => problems !== undefined))) {
+  test(`codes decide, whatever the messages say: ${summary}`, async (t) => {
+    const reworded = datacenters.map((each) => ({
+      ...each,
+      codes: problemCodesOf(each.problems),
+      problems: each.problems?.map(() => "…"),
+    }));
+    const run = await serve(t, reworded);
     assert.deepEqual(await run("status", "--check"), { code, stdout: `${summary}\n`, stderr: "" });
   });
 }

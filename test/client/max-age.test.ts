@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FastifyInstance } from "fastify";
 import { type Client, NothingHappened } from "../../epoxy-client/src/client.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { virtualClient } from "../support/clients.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
@@ -86,15 +87,14 @@ test("an invalid maxAgeMs is a TypeError, and nothing is sent", async (t) => {
 test("a server that does not know maxAgeMs gets a linearizable read, and the option again after a minute", async (t) => {
   let isOld = true;
   let refused = 0;
-  // With another name, the routes refuse the option as older ones do.
-  const rename = (text: string) => text.replaceAll("maxAgeMs", "maxAgeMsUnknown");
   const makeOld = (app: FastifyInstance) =>
     app.addHook("preHandler", async (request) => {
       const { originalUrl, body = null } = request;
       if (!isOld || !`${originalUrl}${JSON.stringify(body)}`.includes("maxAgeMs")) return;
       refused++;
-      Object.defineProperty(request, "originalUrl", { value: rename(originalUrl) });
-      if (body !== null) request.body = JSON.parse(rename(JSON.stringify(body)));
+      // An older server names the option only in its message.
+      const [where, what] = body === null ? ["query", "parameter"] : ["body", "field"];
+      throw new EpoxyError("badRequest", `the ${where} has a ${what} that is not known here: "maxAgeMs"; known: read`, { where });
     });
   const { cluster, urlOf } = await virtualDatacenters(t, {}, makeOld);
   const connect = () => virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });

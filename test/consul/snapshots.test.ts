@@ -82,8 +82,10 @@ test("CONSUL 6: the index of a prefix grows with each write and delete, equally 
 test("CONSUL 6: a server that refuses to list tombstones fails the read", async (t) => {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
   hideCollectRoute(gateway);
-  // An older server refuses this parameter as it does any unknown one.
-  gateway.before(/tombstones/, async (request) => Object.assign(request, { url: request.url.replace("tombstones", "tombstones2") }));
+  // This route refuses the parameter as unknown, as the list of an older server does.
+  gateway.before(/tombstones/, async (request) =>
+    Object.assign(request, { url: request.url.replace(/\/v1\/kv.*/, "/v1/cluster?tombstones=true") }),
+  );
   const { status, text } = await gateway.get("p/?recurse");
   assert.equal(status, 500);
   assert.match(text, /upgrade it/);

@@ -82,10 +82,22 @@ describe("health", () => {
   });
 
   const cases = [
-    { name: "the replica's problems", report: fakeReport({ problems: ["no quorum"], quorum: false }), outside: [], reasons: ["no quorum"] },
-    { name: "the store's", report: fakeReport(), outside: ["Redis: appendfsync is everysec"], reasons: ["Redis: appendfsync is everysec"] },
+    {
+      name: "the replica's problems",
+      report: fakeReport({ problems: ["no quorum"], problemCodes: ["noQuorum"], quorum: false }),
+      outside: [],
+      reasons: ["no quorum"],
+      reasonCodes: ["noQuorum"],
+    },
+    {
+      name: "the store's",
+      report: fakeReport(),
+      outside: [{ code: "storeUnsafe", message: "Redis: appendfsync is everysec" }],
+      reasons: ["Redis: appendfsync is everysec"],
+      reasonCodes: ["storeUnsafe"],
+    },
   ];
-  for (const { name, report, outside, reasons } of cases) {
+  for (const { name, report, outside, reasons, reasonCodes } of cases) {
     test(name, async (t) => {
       const { app } = fakeApp({ replica: fakeReplica({ report: () => report }), readyProblems: () => outside });
       t.after(() => app.close());
@@ -93,7 +105,7 @@ describe("health", () => {
       assert.equal(response.statusCode, 503);
       assert.equal(response.headers["retry-after"], "1");
       const error = { code: "notReady", message: reasons.join("; "), reasons };
-      assert.deepEqual(response.json(), { error, ready: false, reasons, id: 1, status: "active", epoch: 2, store: "Redis" });
+      assert.deepEqual(response.json(), { error, ready: false, reasons, reasonCodes, id: 1, status: "active", epoch: 2, store: "Redis" });
     });
   }
 

@@ -99,7 +99,12 @@ test("the client presents a certificate, and still needs its token", async (t) =
   };
   await connect(own).put("a", "1");
   assert.equal((await connect({ cert: own.cert, key: encrypted, passphrase }).get("a"))?.version, 1);
-  await assert.rejects(connect({}).put("a", "2"), { name: "NothingHappened", status: 401, message: /api-tls-ca/ });
+  await assert.rejects(connect({}).put("a", "2"), {
+    name: "NothingHappened",
+    status: 401,
+    message: /api-tls-ca/,
+    details: { reason: "clientCertificate" },
+  });
   await assert.rejects(connect({ ...own, token: null }).get("a"), { status: 401, message: /a token is needed/ });
 });
 

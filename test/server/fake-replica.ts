@@ -65,6 +65,7 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
     peers: [{ id: 3 as ReplicaId, reachable: true, lastSeenMs: 1, roundTripMs: 60, epoch: 2, status: "learning", lag: 5 }],
     quorum: true,
     problems: [],
+    problemCodes: [],
     openInstances: 0,
     oldestUndecidedMs: 0,
     unexecuted: null,

@@ -163,7 +163,7 @@ test("every operation responds as documented", async (t) => {
   const { app } = fakeApp({
     replica: fakeReplica({ instance: async () => record, recover: async () => record }),
     tokens: [{ scope: "admin", token: new Secret(adminToken) }],
-    readyProblems: () => ["the store is unreachable"],
+    readyProblems: () => [{ code: "storeUnreachable", message: "the store is unreachable" }],
     reconfiguration: async () => ({ generation: 1, phase: "settled", since: 5, detail: "", workflowUrl: null, replicas: [] }),
   });
   t.after(() => app.close());

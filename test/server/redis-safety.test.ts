@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Redis } from "ioredis";
+import { problemCodesOf } from "../../input/legacy-messages.ts";
 import { storeProblems } from "../../server/components.ts";
 import { openStore } from "../../server/store/open.ts";
 import { createSafetyCheck, keepChecking } from "../../server/store/safety-check.ts";
@@ -27,7 +28,8 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
   });
   const bars: (string | null)[] = [];
   const safetyCheck = createSafetyCheck(log as never, "Redis", (why) => void bars.push(why));
-  const said = () => storeProblems({ store, safetyCheck, replica: { report: () => ({ problems: [] }) } } as never);
+  const problems = () => storeProblems({ store, safetyCheck, replica: { report: () => ({ problems: [] }) } } as never);
+  const said = () => problems().map(({ message }) => message);
   void keepChecking(safetyCheck, store, stop.signal, EVERY_MS);
   await until("it was looked at", () => bars.length > 0);
   assert.deepEqual(said(), []);
@@ -36,6 +38,7 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
   await operator.config("SET", "maxmemory", `${Math.round(used / 2)}`);
   await until("it is said", () => said().length > 0);
   assert.match(said().join(), /^Redis is at its maxmemory \(\d+ bytes\) and refuses new writes: raise it with 'CONFIG SET maxmemory /);
+  assert.deepEqual([problems()[0]?.code, problemCodesOf(said())], ["storeFull", ["storeFull"]]);
   const looked = bars.length;
   await until("it was looked at again", () => bars.length > looked + 3);
   assert.deepEqual(new Set(bars), new Set([null]), "it votes and reads all the same: nothing acknowledged is in danger");

@@ -23,7 +23,10 @@ test("metrics are the registry's, plus the worker's own", async (t) => {
 test("health is open, metrics need a token of scope read where there are tokens, and there is nothing else", async (t) => {
   const token = "r".repeat(16);
   const app = buildWorkerApp(
-    fakeDeps({ tokens: [{ scope: "read", token: new Secret(token) }], readyProblems: () => ["Temporal cannot be reached"] }),
+    fakeDeps({
+      tokens: [{ scope: "read", token: new Secret(token) }],
+      readyProblems: () => [{ code: "temporalUnreachable", message: "Temporal cannot be reached" }],
+    }),
   );
   t.after(() => app.close());
   const send = async (url: string, headers = {}) => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { PeerUnreachable } from "../../proposals/ports.ts";
 import { coordinatorDetails, detailLine, replicaDetails } from "../../workflows/details.ts";
 import type { ReplicaProgress } from "../../workflows/messages.ts";
 
@@ -42,7 +43,39 @@ test("a replica's details show the progress of its snapshot transfer", () => {
   assert.match(text, /\| 1200 \| 2 \| 300\/s \| - \| - \|/);
 });
 
-test("the cause of a blocked change is followed by its fix", () => {
+test("the code of a failure decides the advice, whatever its message says", () => {
+  const cases: [string, RegExp][] = [
+    [PeerUnreachable.name, /It does not respond/],
+    ["requestTimeout", /It does not respond/],
+    ["noQuorum", /Too few voters respond/],
+    ["reconfiguring", /Too few voters respond/],
+    ["votersAway", /Start them, or remove/],
+    ["storeNotEmpty", /Empty its Redis/],
+    ["withoutTemporal", /would coordinate next/],
+  ];
+  for (const [errorCode, advice] of cases) {
+    const replicas = [{ ...learning, error: "Temporal at …", errorCode }];
+    const now = { generation: 3, settledGeneration: 2, phase: "learning", since: 0, detail: "x", replicas } as const;
+    assert.match(coordinatorDetails(null, now, []).split("What to do:")[1] ?? "", advice, errorCode);
+  }
+});
+
+test("a transfer that has restarted needs no action, unlike one that fails", () => {
+  const progress = {
+    stage: "learning",
+    learnId: "4.s",
+    copied: 0,
+    source: 2,
+    cursor: "",
+    ratePerSecond: null,
+    lag: null,
+    error: "…",
+  } as const;
+  assert.match(replicaDetails(4, { ...progress, isRestarted: true }), /No action is needed/);
+  assert.match(replicaDetails(4, progress), /retried until it succeeds/);
+});
+
+test("without a specific code, the message of a blocked change decides the advice", () => {
   const cases: [string, RegExp][] = [
     ["too few datacenters can be reached to decide anything; nothing was proposed", /Too few voters respond/],
     ["too few datacenters responded to the read in time", /Too few voters respond/],

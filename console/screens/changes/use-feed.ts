@@ -1,6 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { WatchEvent, WireBytes } from "../../../epoxy-client/src/client.ts";
 import { RequestError } from "../../../epoxy-client/src/core/errors.ts";
+import { reasonOf } from "../../../input/legacy-messages.ts";
 import { useWatch, type WatchState } from "../../core/use-watch.ts";
 import { Feed, type Row } from "./feed.ts";
 
@@ -27,8 +28,8 @@ export function useFeed(
     if (!onlyDeletes || event.event !== "put") feed.add(event, Date.now());
   };
   const watch = useWatch({ prefix, previous: hasPrevious }, add, { whileHidden: true });
-  // The refusal has no code of its own, and a token for some keys gets no overview with the format.
-  const isFormatTooOld = watch.error instanceof RequestError && /previous values need format/.test(watch.error.message);
+  // A token for some keys gets no overview with the format, so only the refusal tells.
+  const isFormatTooOld = watch.error instanceof RequestError && reasonOf(watch.error) === "formatTooOld";
   useEffect(() => {
     if (isFormatTooOld) setHasPrevious(false);
   }, [isFormatTooOld]);

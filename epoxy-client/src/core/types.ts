@@ -82,7 +82,21 @@ export type Reconfiguration = {
   /** When the cluster last became settled, or stopped being settled, in milliseconds since 1970. */
   readonly since: number;
   readonly detail: string;
+  /** What `detail` says, for programs. Older servers and workers omit it. */
+  readonly steps?: readonly ReconfigurationStep[];
   readonly workflowUrl: string | null;
+};
+/** What one datacenter does or waits for in a membership change. */
+export type ReconfigurationStep = {
+  readonly name: string;
+  /** The stage, such as `healthCheck` or `learning`. Later releases may add codes. */
+  readonly code: string;
+  /** The stage in words. */
+  readonly stage: string;
+  /** How many log entries it is behind the voters. null: it is not learning, or that is not known yet. */
+  readonly lag: number | null;
+  /** The last error of this stage, which is being retried. */
+  readonly error: string | null;
 };
 /** A field is null if the responding datacenter is still joining, and does not know it yet. */
 export type ClusterResponse = {

@@ -1,4 +1,6 @@
 /** The retry policy of calls that wait for as long as it takes: which errors are outages, and the backoff between attempts. */
+
+import { reasonOf } from "../../../input/legacy-messages.ts";
 import { RequestError } from "../core/errors.ts";
 import type { Runtime } from "../core/runtime.ts";
 import { isNotEpoxy } from "../transport/outcome.ts";
@@ -27,13 +29,14 @@ export function latestOf(error: RequestError): RequestError {
  */
 export function isOutage(error: unknown, hasResponded: boolean): error is RequestError {
   if (!(error instanceof RequestError)) return false;
-  const { code, status, message, details, cause } = latestOf(error);
+  const latest = latestOf(error);
+  const { code, status, cause } = latest;
   if (finalCodes.has(code)) return false;
   if (isNotEpoxy(code) || tlsFailure.test(String((cause as { code?: unknown } | undefined)?.code))) return hasResponded;
-  // A cluster whose format has no leases needs an operator. Released servers distinguish this from an outage only in the message.
-  if (code === "notReady" && message.includes("epoxy members upgrade")) return false;
+  // A cluster whose format has no leases needs an operator.
+  if (code === "notReady" && reasonOf(latest) === "formatTooOld") return false;
   // So does a Redis ACL without leases. A new call reports it, but a call that has had a lease keeps waiting for the repair.
-  if (code === "notReady" && details["reason"] === "redisPermissions") return hasResponded;
+  if (code === "notReady" && reasonOf(latest) === "redisPermissions") return hasResponded;
   return status === null || status >= 500 || retryableStatuses.has(status);
 }
 

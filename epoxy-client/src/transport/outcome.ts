@@ -60,6 +60,7 @@ export type Call<T> = {
 export type Outcome<T> = { readonly result: T } | RequestError;
 
 const notEpoxyCode = "foreignAnswer";
+export const httpsHint = ". If the server uses TLS, its address must begin with https://";
 /** With one of these codes a server says that the request was not proposed and never will be. */
 const nothingProposed: ReadonlySet<string> = new Set([
   "noQuorum",
@@ -172,7 +173,7 @@ export function noResponseError<T>(error: NoResponse, endpoint: string, what: Ca
   if (!error.isSent) return unsent("unreachable", `cannot reach ${endpoint} (${message}): check the address, and the server there`);
   if (why === "late") return sent("timeout", `${message} from ${endpoint}`);
   // A TLS port closes a plain HTTP connection without a response.
-  const hint = /^http:/i.test(endpoint) ? ". If the server uses TLS, its address must begin with https://" : "";
+  const hint = /^http:/i.test(endpoint) ? httpsHint : "";
   return sent("connectionLost", `lost the connection to ${endpoint} (${message})`, hint);
 }
 

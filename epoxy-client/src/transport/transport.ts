@@ -1,5 +1,6 @@
 /** Carries out one call over a list of endpoints: decides which failures are retried, and which result or error the call ends with. */
 
+import { isUnknownField } from "../../../input/legacy-messages.ts";
 import { NothingHappened, OutcomeUnknown, type RequestError } from "../core/errors.ts";
 import { type OwnCluster, otherCluster, otherClusterCode } from "./cluster-id.ts";
 import type { Endpoints, Health } from "./endpoints.ts";
@@ -177,7 +178,7 @@ function attempt<T>(transport: Transport, what: Call<T>, target: Attempt): Promi
   return what.without === undefined ? sendByKnownPath(transport, what, target) : sendKnownOptions(transport, what, what.without, target);
 }
 
-/** Sends the request without its option if the endpoint refuses that. The refusal of an unknown parameter or field names it. */
+/** Sends the request without its option if the endpoint does not know it. */
 async function sendKnownOptions<T>(
   transport: Transport,
   what: Call<T>,
@@ -189,7 +190,7 @@ async function sendKnownOptions<T>(
   const startMs = runtime.nowMs();
   if (startMs < (unknownPaths.get(place) ?? 0)) return sendByKnownPath(transport, without.call(), target);
   const outcome = await sendByKnownPath(transport, what, target);
-  if ("result" in outcome || outcome.status !== 400 || !outcome.message.includes(without.option)) return outcome;
+  if ("result" in outcome || !isUnknownField(outcome, without.option)) return outcome;
   const timeoutMs = Math.max(1, Math.round(target.timeoutMs - (runtime.nowMs() - startMs)));
   const second = await sendByKnownPath(transport, without.call(), { ...target, timeoutMs });
   if ("result" in second) unknownPaths.set(place, startMs + unknownPathMs);

@@ -1,4 +1,6 @@
 /** Merges the pages of a snapshot list into the state of a prefix at one position of a datacenter's change stream. */
+
+import { isUnknownField } from "../../../input/legacy-messages.ts";
 import { quantity } from "../../../input/quantity.ts";
 import { fromWire, lengthOf, queryOf, toWire, type WireBytes } from "../core/bytes.ts";
 import { NothingHappened, type RequestError } from "../core/errors.ts";
@@ -123,8 +125,8 @@ function tooLarge({ prefix = "", maxBytes }: SnapshotOptions, keys: number): Not
   return new NothingHappened({ code: "tooLarge", message, status: null, endpoint: "", details: { maxBytes } });
 }
 
-function isTooOld({ status, details, message }: RequestError): boolean {
-  return status === 400 && details["where"] === "query" && message.includes("snapshot");
+function isTooOld(error: RequestError): boolean {
+  return error.details["where"] === "query" && isUnknownField(error, "snapshot");
 }
 
 function tooOld(refusal: NothingHappened): NothingHappened {

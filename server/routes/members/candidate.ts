@@ -30,7 +30,7 @@ export async function ownCandidate({ replica, store, datacenter, formats, readyP
     forming: report.forming,
     members: (report.members?.members ?? []).map(({ id, name }) => ({ name, votes: report.voters.includes(id) })),
     addressed: report.addressed ?? null,
-    problems: [...(stored == null ? [] : report.problems), ...readyProblems()],
+    problems: [...(stored == null ? [] : report.problems), ...readyProblems().map(({ message }) => message)],
   };
 }
 

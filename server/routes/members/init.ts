@@ -1,7 +1,6 @@
 /** `POST /v1/cluster/init`: forms a cluster from datacenters that wait with empty stores. RECONFIGURE steps 0a to 0c. */
-import { PeerRefused } from "../../../proposals/ports.ts";
 import { EpoxyError } from "../../../protocol/errors.ts";
-import type { Candidate, Others } from "../../console/others.ts";
+import { type Candidate, type Others, QueryRefused } from "../../console/others.ts";
 import type { AppDeps } from "../../http/app-deps.ts";
 import { type Listed, mismatchOf, obstaclesOf, ownCandidate, type Surveyed, survey } from "./candidate.ts";
 import { addressingCluster, existingCluster, type InitResponse } from "./existing-cluster.ts";
@@ -117,8 +116,8 @@ async function forward(others: Peers, { name, peerUrl }: Listed, request: InitRe
     return (await others.initAt(peerUrl, { ...request, step })) as InitResponse;
   } catch (error) {
     const { message } = error as Error;
-    if (error instanceof PeerRefused && (error.code === "badRequest" || error.code === "notReady"))
-      throw new EpoxyError(error.code, `${message.replace(/^.*? responded with \d+: /, "")} (as seen from ${name})`);
+    if (error instanceof QueryRefused && (error.code === "badRequest" || error.code === "notReady"))
+      throw new EpoxyError(error.code, `${error.peerMessage} (as seen from ${name})`);
     if (step === "check") throw new EpoxyError("notReady", `no cluster was formed: ${name} does not respond (${message})`);
     throw new EpoxyError("outcomeUnknown", `${name} did not confirm that it formed the cluster (${message}): it is safe to retry`);
   }

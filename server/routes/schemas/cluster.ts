@@ -1,5 +1,6 @@
 /** The schemas of the cluster and of changes of its members. */
 import { Type } from "typebox";
+import { STAGE_CODES } from "../../../protocol/codes.ts";
 import { REPLICA_ID_MAX } from "../../../protocol/ids.ts";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { MEMBER_NAME, MEMBER_URL_CHARACTERS_MAX } from "../../../protocol/parse-member.ts";
@@ -60,11 +61,19 @@ const Member = open("Member", {
   peerUrl: Type.String(),
   apiUrl: Type.String(),
 });
+const ReconfigurationStep = open("ReconfigurationStep", {
+  name: Type.String(),
+  code: Type.String({ description: `The stage: ${STAGE_CODES.join(", ")}. Later releases may add codes.` }),
+  stage: Type.String({ description: "The stage in words." }),
+  lag: orNull(Type.Integer(), { description: "How many log entries a learner is behind the voters." }),
+  error: orNull(Type.String(), { description: "The last error of this stage, which is being retried." }),
+});
 const Reconfiguration = open("Reconfiguration", {
   generation: Type.Integer(),
   phase: oneOfTexts(["checking", "learning", "freezing", "closing", "draining", "activating", "settled"]),
   since: Type.Integer({ description: "When the phase became or ceased to be `settled`, in milliseconds since 1970." }),
   detail: Type.String(),
+  steps: Type.Optional(Type.Array(ReconfigurationStep, { description: "What `detail` says, for programs. Older workers omit it." })),
   workflowUrl: orNull(Type.String()),
 });
 export const ReplicaStatus = Type.String({ description: "joining, learning, active or removed" });

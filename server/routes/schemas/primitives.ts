@@ -38,6 +38,13 @@ export const ErrorDetails = open(
     // Not an enum: a generated client must be able to decode the codes of a later release.
     code: Type.String({ description: `Such as ${Object.keys(ERRORS).join(", ")}.` }),
     message: Type.String(),
+    reason: Type.Optional(
+      Type.String({
+        description:
+          "Narrows the code: formatTooOld, redisPermissions, clientCertificate, leaseLimit, longLeaseLimit or busyKeys. Later releases may add reasons.",
+      }),
+    ),
+    unknownField: Type.Optional(Type.String({ description: "The query parameter or field that this server does not know." })),
     instance: Type.Optional(InstanceName),
     version: Type.Optional(Version),
   },
