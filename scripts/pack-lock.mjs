@@ -1,12 +1,6 @@
-// Runs after `npm pack`, and adds package-lock.json to the archive, so that `npm ci` installs the tested versions on a server.
-// No version of npm packs that file, and npm 12 neither packs nor reads an npm-shrinkwrap.json.
-import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { gunzipSync, gzipSync } from "node:zlib";
-import { root } from "./setup/run.mjs";
-import { outputOf } from "./tools.mjs";
+// Runs after `npm pack`, and adds package-lock.json to the archive.
+import { resolve } from "node:path";
+import { addLock } from "./release/add-lock.mjs";
 
 const { env } = process;
 // `npm publish` and a dry run write no archive.
@@ -14,21 +8,4 @@ if (env["npm_command"] === "pack" && env["npm_config_dry_run"] !== "true") {
   const name = `${env["npm_package_name"]}-${env["npm_package_version"]}.tgz`;
   addLock(resolve(env["INIT_CWD"] ?? "", env["npm_config_pack_destination"] ?? "", name));
   console.error(`pack  added package-lock.json to ${name}. The checksums that npm prints are those without it.`);
-}
-
-/** @param {string} archive */
-function addLock(archive) {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-pack-"));
-  const [tar, member] = [join(folder, "archive.tar"), "package/package-lock.json"];
-  // Root keeps the owner of a file that it extracts, and no other user of a server may change the lock file.
-  const owner = outputOf("tar", "--version")?.includes("bsdtar") ? ["--uid=0", "--gid=0"] : ["--owner=0", "--group=0"];
-  try {
-    mkdirSync(join(folder, "package"));
-    writeFileSync(join(folder, member), readFileSync(join(root, "package-lock.json")), { mode: 0o644 });
-    writeFileSync(tar, gunzipSync(readFileSync(archive)));
-    execFileSync("tar", ["-rf", tar, ...owner, "--numeric-owner", "-C", folder, member]);
-    writeFileSync(archive, gzipSync(readFileSync(tar)));
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
 }

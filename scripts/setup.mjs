@@ -102,7 +102,7 @@ function describe({ what, how, causes }) {
  * @template T
  * @param {(job: Job) => Promise<T>} work
  */
-async function interruptibly(work) {
+export async function interruptibly(work) {
   const stop = new AbortController();
   // Each concurrent installation listens, and Node warns above ten.
   setMaxListeners(0, stop.signal);

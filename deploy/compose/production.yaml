@@ -15,7 +15,7 @@ x-hardened: &hardened
 services:
   epoxy:
     <<: *hardened
-    image: ${IMAGE:?set it in .env to the image that you built from Epoxy's Dockerfile}
+    image: ${IMAGE:?set it in .env to Epoxy's image}
     env_file: .env
     environment:
       EPOXY_NAME: ${EPOXY_NAME:?set it in .env to this datacenter's name}

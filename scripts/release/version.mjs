@@ -16,6 +16,10 @@ export const places = {
   "epoxy-client/package.json": inManifest,
   "deploy/helm/epoxy/Chart.yaml": after("^(?:version|appVersion): "),
   "README.md": after("current release is "),
+  "docs/typescript.md": inCommands,
+  "docs/operating/install.md": inCommands,
+  "docs/operating/kubernetes.md": inCommands,
+  "docs/operating/compose.md": inCommands,
   "docs/operating/members.md": new RegExp(`${inCommands.source}|${NUMBER}(?= stands for)`, "gm"),
 };
 

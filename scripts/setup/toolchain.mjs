@@ -1,4 +1,4 @@
-// Installs other versions of Node.js and npm from the npm registry into the cache, for tests.
+// Installs other versions of Node.js and npm, and Verdaccio, from the npm registry into the cache, for tests.
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -20,12 +20,21 @@ export function installNpm(version) {
 }
 
 /**
+ * An npm registry. The newest versions need Node 22.
+ *
+ * @param {string} cache
+ */
+export function installVerdaccio(cache) {
+  return install("verdaccio", "6.1.6", cache);
+}
+
+/**
  * @param {string} name
  * @param {string} version
  * @returns {string} the folder of its programs, for PATH
  */
-function install(name, version) {
-  const folder = join(cacheFolder(), name, version);
+function install(name, version, cache = cacheFolder()) {
+  const folder = join(cache, name, version);
   mkdirSync(folder, { recursive: true });
   const flags = ["--loglevel=error", "--no-save", "--no-audit", "--no-fund", "--ignore-scripts"];
   execFileSync("npm", ["install", "--prefix", folder, ...flags, `${name}@${version}`], {

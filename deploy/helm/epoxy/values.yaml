@@ -22,7 +22,7 @@ initJob:
 # The cluster's name, the same in every release.
 cluster: default
 
-# No image is published. Build one from the Dockerfile, and push it to your registry.
+# The chart of a release names that release's image. With the chart in a checkout, name one that you have built and pushed.
 image:
   repository: epoxy
   tag: "" # empty: the chart's appVersion

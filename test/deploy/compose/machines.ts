@@ -1,17 +1,20 @@
 /** The machines of the Compose guide. Each is a network namespace in one sandbox, with a home folder and a rootless Docker engine. */
 import { join } from "node:path";
 import { eventually } from "../../support/wait.ts";
+import { unpackDebianPackage } from "../node/debian-package.ts";
 import type { Images } from "../node/index.ts";
 import { systemPath } from "../node/programs.ts";
 import { checkout, type Sandbox, sandboxFolder, startSandbox } from "../node/sandbox.ts";
 import { containerTimeoutMs, output, quote, type Shell, type SpawnOptions } from "../node/shell.ts";
-import { findEngine } from "./engine.ts";
 
 export const addresses = { workstation: "10.9.0.1", paris: "10.1.0.1", tokyo: "10.2.0.1", osaka: "10.3.0.1" };
 export type MachineName = keyof typeof addresses;
 export type Machines = Readonly<Record<MachineName, Shell>> & { stop(): Promise<void> };
 
 export const machineNames = Object.keys(addresses) as MachineName[];
+
+/** The variables with which the guide names the image. An upgrade sets VERSION to `next`. */
+const release = { REGISTRY: "registry.example.com", VERSION: "current" };
 
 /** The VMs' homes are beside the workstation's, so local commands can stand in for these. */
 const remoteCommands = `
@@ -20,7 +23,7 @@ const remoteCommands = `
 
 export async function startMachines(images: Images): Promise<Machines> {
   const cwd = join(sandboxFolder("compose"), "scratch");
-  const env = { PATH: `${findEngine()}:/run/programs:${systemPath}` };
+  const env = { PATH: `${unpackDebianPackage("docker.io")}:/run/programs:${systemPath}` };
   const options = { name: "compose", ifRunning: "fail", network: "own", emptied: ["scratch"], cwd, env } as const;
   const sandbox = await startSandbox(options);
   const stop = async () => {
@@ -58,7 +61,7 @@ function inNetwork(name: MachineName): string {
 }
 
 function shellOn(sandbox: Sandbox, name: MachineName, home: string): Shell {
-  const env = { HOME: home, DOCKER_HOST: `unix:///run/${name}/docker.sock`, NAME: name, ADDRESS: addresses[name] };
+  const env = { HOME: home, DOCKER_HOST: `unix:///run/${name}/docker.sock`, NAME: name, ADDRESS: addresses[name], ...release };
   const start = name === "workstation" ? `${remoteCommands}\ncd ${quote(checkout)}` : "cd ~/epoxy/compose 2> /dev/null || cd";
   const wrap = (script: string) => `exec ${inNetwork(name)} bash --norc -ec ${quote(`${start}\n${script}`)}`;
   const withEnv = <T extends SpawnOptions>(options?: T) => ({ ...options, env: { ...env, ...options?.env } });
@@ -85,8 +88,8 @@ async function startEngine(shell: Shell, name: MachineName, images: Images): Pro
   const referenceOf = (repository: string) => `$(grep -om1 '${repository}:[0-9.]*' ${quote(`${checkout}/deploy/compose/production.yaml`)})`;
   const tags = [
     [images.epoxy, "epoxy:laptop"],
-    [images.epoxy, "registry.example.com/epoxy:0.3.0"],
-    [images.epoxyNext, "registry.example.com/epoxy:0.4.0"],
+    [images.epoxy, `${release.REGISTRY}/epoxy:${release.VERSION}`],
+    [images.epoxyNext, `${release.REGISTRY}/epoxy:next`],
     [images.valkey, referenceOf("valkey/valkey")],
     [images.temporal, referenceOf("temporalio/temporal")],
   ];

@@ -83,7 +83,7 @@ export const operatingSteps: Steps = {
   async "VMs: a rolling upgrade replaces only Epoxy's containers"({ guide, machines }) {
     const others = () => Promise.all(vms.map((name) => output(machines[name], "docker compose ps --quiet valkey temporal | sort")));
     const before = await others();
-    await guide.run("Upgrade");
+    await guide.run("Upgrade", 0, { VERSION: "next" });
     for (const name of vms) await output(machines[name], "docker compose exec epoxy test -f /opt/epoxy/NEXT");
     assert.deepEqual(await others(), before);
     await untilHealthy(machines);

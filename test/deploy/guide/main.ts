@@ -10,6 +10,7 @@ import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { readVersion } from "../../../scripts/release/version.mjs";
 import { findTemporal } from "../../../scripts/tools.mjs";
 import { type Block, blocksOf, repository } from "../../support/doc-blocks.ts";
 import { npmPack } from "../../support/npm-pack.ts";
@@ -33,9 +34,8 @@ const lost = new Set<string>();
 const blocks = PAGES.flatMap(blocksOf).filter(({ where }) => where !== null);
 const npmCache = join(folder, "npm");
 /** The guides install one version and upgrade to another. Each is this checkout under that number. */
-const versions = new Set(blocks.flatMap(({ text }) => text.match(/(?<=\bepoxy-)\d+\.\d+\.\d+(?=\.tgz)/g) ?? []));
-const packages = [...versions].map(pack);
-const upgraded = [...versions].at(-1) as string;
+const [installed, upgraded] = ["0.0.1", readVersion(repository)];
+const packages = [installed, upgraded].map(pack);
 
 line.join(TEMPORAL, "10.9.0.1");
 const startTemporal = blocks.find(({ where }) => where === TEMPORAL)?.text.replace(TEMPORAL, findTemporal() as string) as string;
@@ -162,6 +162,7 @@ async function newMachine(name: string): Promise<Machine> {
   const address = ADDRESSES.get(name) ?? assert.fail(`no machine is called ${name}`);
   line.join(name, address);
   const variables = {
+    VERSION: installed,
     NAME: name,
     ADDRESS: address,
     TEMPORAL: "10.9.0.1:7233",

@@ -73,7 +73,7 @@ for (const [npm, node] of [
       const [install, upgrade] = ["install", "members"].map((page) =>
         linesOf(`docs/operating/${page}.md`, /^(mkdir|tar|npm ci) .*\/opt\/epoxy-.*$/gm)
           .join("\n")
-          .replaceAll(/epoxy-\d+\.\d+\.\d+/g, `epoxy-${version}`),
+          .replaceAll(/epoxy-(\d+\.\d+\.\d+|\$VERSION)/g, `epoxy-${version}`),
       );
       assert.equal(upgrade, install);
       sh("epoxy", "npm pack; mv epoxy-*.tgz ..");
@@ -88,14 +88,14 @@ for (const [npm, node] of [
       assertLocked(join(folder, "image"));
     });
 
-    const [pack, fromArchive, fromGit] = linesOf("docs/typescript.md", /^(\(cd epoxy-client|npm install).*$/gm);
+    const [fromArchive, pack, fromGit] = linesOf("docs/typescript.md", /\(cd epoxy-client.*?\)|^npm install.*$/gm);
     function installClient(project: string, command: string): void {
       sh(project, `echo {} > package.json\n${command}`);
       assert.equal(sh(project, `node -e 'import("epoxy-client").then((client) => console.log(typeof client.createClient))'`), "function");
     }
     await t.test("the client installs from its archive", () => {
       sh("epoxy", pack);
-      installClient("from-archive", fromArchive);
+      installClient("from-archive", `cp ../epoxy/epoxy-client/*.tgz .\n${fromArchive}`);
     });
     // npm 10 cannot install a subfolder of a repository.
     if (npm === "10") return;

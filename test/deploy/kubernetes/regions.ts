@@ -24,12 +24,20 @@ export async function prepareRegions(node: KubeNode): Promise<void> {
   await write("exported", `export KUBECONFIG=${quote(join(node.folder, "kubeconfig"))} PATH=${quote(join(node.folder, "bin"))}:$PATH\n`);
   await output(node, `chmod +x bin/*; mount --bind hosts /etc/hosts; for i in $(seq ${VOLUMES}); do mkdir volumes/$i; done`);
 
-  // The images get the names that the guide and values.yaml give them.
+  // The charts of two releases, each with its image as the default.
+  await output(
+    node,
+    `cp -r deploy/helm/epoxy current; sed -i 's|^  repository: epoxy$|  repository: registry.example.com/epoxy|' current/values.yaml
+    cp -r current next; for chart in current next; do sed -i "s/^appVersion: .*/appVersion: $chart/" $chart/Chart.yaml; done
+    echo export CHART=./current >> exported`,
+  );
+
+  // The images get the names that the charts give them.
   const chartImages = await output(node, "helm template deploy/helm/epoxy --values -", { input: JSON.stringify(minimalValues) });
   const inChart = (name: string) => `${new RegExp(`image: "(docker\\.io/\\w+/${name}:.*)"`).exec(chartImages)?.[1]}`;
   const names = [
-    [references.epoxy, "registry.example.com/epoxy:0.3.0"],
-    [references.epoxyNext, "registry.example.com/epoxy:0.4.0"],
+    [references.epoxy, "registry.example.com/epoxy:current"],
+    [references.epoxyNext, "registry.example.com/epoxy:next"],
     [references.valkey, inChart("valkey")],
     [references.temporal, inChart("temporal")],
   ];

@@ -27,7 +27,7 @@ const three = ["paris", "tokyo", "osaka"];
 const INIT = "--selector app.kubernetes.io/component=init";
 
 const podOf = (at: Workstation, region: string) => at.json(`kubectl --context ${region} get pod epoxy-0 --output json`);
-const release = (region: string) => `epoxy deploy/helm/epoxy --values epoxy.yaml --values ${region}.yaml`;
+const release = (region: string) => `epoxy $CHART --values epoxy.yaml --values ${region}.yaml`;
 const initCompletes = (at: Workstation, region: string) =>
   at.run(`kubectl --context ${region} wait job ${INIT} --for condition=Complete --timeout 10m`);
 
@@ -184,6 +184,7 @@ async function addAndRemove(at: Workstation): Promise<void> {
 }
 
 async function upgrade(at: Workstation): Promise<void> {
+  await at.run("echo export CHART=./next >> exported");
   await underLoad(at, [three], () => at.play("Upgrade"));
   for (const region of three) {
     // Only the next image has this file.

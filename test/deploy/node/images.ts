@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
 import { findPrograms } from "./programs.ts";
-import { checkout, sandboxFolder, startSandbox } from "./sandbox.ts";
+import { checkout, type Sandbox, sandboxFolder, startSandbox } from "./sandbox.ts";
 import { output, quote, type Shell } from "./shell.ts";
 import { type StandIn, standIns } from "./stand-ins.ts";
 
@@ -22,8 +22,18 @@ type Name = keyof typeof references;
 /** The reference of each image, and the path of its archive in Docker's format. */
 export type Images = Readonly<Record<Name, string>> & { readonly archives: Readonly<Record<Name, string>> };
 
-export async function buildImages(): Promise<Images> {
-  const { node, ...others } = standIns(await findPrograms());
+export type Builder = {
+  readonly sandbox: Sandbox;
+  readonly folder: string;
+  /** The stand-in for the Dockerfile's base image. */
+  readonly base: string;
+  /** What a build must mount, so that npm reaches the registry and has a cache. */
+  readonly volumes: readonly string[];
+};
+
+/** A sandbox on the host's network, in which Buildah can build the Dockerfile. */
+export async function startBuilder(): Promise<Builder> {
+  const { node } = standIns(await findPrograms());
   const folder = sandboxFolder("images");
   const env = {
     BUILDAH_ISOLATION: "chroot",
@@ -34,8 +44,23 @@ export async function buildImages(): Promise<Images> {
   const sandbox = await startSandbox({ name: "images", ifRunning: "wait", network: "host", emptied: ["tmp"], cwd: folder, env });
   try {
     await prepareStorage(sandbox, folder, node.version);
+    const image = `localhost/node:${node.version}`;
+    await output(sandbox, `if ! buildah inspect --type image "$image" > /dev/null; then ${node.script}\nfi`, { env: { image } });
+    await configureNpm(sandbox);
+    return { sandbox, folder, base: image, volumes: ["/run/npm:/usr/local/etc:ro", `${folder}/npm:/var/cache/npm`] };
+  } catch (error) {
+    await sandbox.stop();
+    throw error;
+  }
+}
+
+export async function buildImages(): Promise<Images> {
+  const others = standIns(await findPrograms());
+  const builder = await startBuilder();
+  const { sandbox, folder } = builder;
+  try {
     const archives = {
-      ...(await buildEpoxy(sandbox, folder, node)),
+      ...(await buildEpoxy(builder)),
       valkey: await buildStandIn(sandbox, folder, "valkey", others.valkey),
       temporal: await buildStandIn(sandbox, folder, "temporal", others.temporal),
       pause: await buildStandIn(sandbox, folder, "pause", others.pause),
@@ -71,12 +96,9 @@ async function buildStandIn(shell: Shell, folder: string, name: Name, { version,
   return archive;
 }
 
-async function buildEpoxy(shell: Shell, folder: string, base: StandIn): Promise<Record<"epoxy" | "epoxyNext", string>> {
-  const image = `localhost/node:${base.version}`;
-  await output(shell, `if ! buildah inspect --type image "$image" > /dev/null; then ${base.script}\nfi`, { env: { image } });
-  await configureNpm(shell);
-  const volumes = ["/run/npm:/usr/local/etc:ro", `${folder}/npm:/var/cache/npm`].flatMap((volume) => ["--volume", volume]);
-  const options = ["--layers", "--pull-never", "--build-arg", `BASE=${image}`, ...volumes, "--tag", references.epoxy];
+async function buildEpoxy({ sandbox: shell, folder, base, volumes }: Builder): Promise<Record<"epoxy" | "epoxyNext", string>> {
+  const mounts = volumes.flatMap((volume) => ["--volume", volume]);
+  const options = ["--layers", "--pull-never", "--build-arg", `BASE=${base}`, ...mounts, "--tag", references.epoxy];
   await output(shell, `buildah build ${quote(...options)} --iidfile /run/id ${quote(checkout)} > build.log || { cat build.log; exit 1; }`, {
     timeoutMs: 3_600_000,
   });

@@ -1,0 +1,51 @@
+/**
+ * `npm run release:publish -- --from FOLDER --registry HOST/PATH --npm-registry URL`: publishes the files of `npm run release`.
+ * Log in to both registries first. After a failure, run it again with the same folder: it skips what is published, and refuses to
+ * replace a version that has other contents. It needs Helm, Skopeo, and Buildah or Docker with buildx.
+ *   --from FOLDER         the release
+ *   --registry HOST/PATH  gets the image HOST/PATH/epoxy and the chart HOST/PATH/charts/epoxy
+ *   --npm-registry URL    gets the package epoxy-client
+ *   --provenance          lets npm attest the package, which works only in a CI system that npm supports
+ */
+import { readOptions } from "./options.mjs";
+import { parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
+import { chartUpload } from "./release/chart.mjs";
+import { readRelease } from "./release/files.mjs";
+import { imageUpload } from "./release/image.mjs";
+import { clientUpload } from "./release/packages.mjs";
+import { requirePrograms } from "./release/programs.mjs";
+import { messageOf } from "./setup/run.mjs";
+import { interruptibly } from "./setup.mjs";
+
+const text = /** @type {const} */ ({ type: "string" });
+const options = readOptions(import.meta.url, { from: text, registry: text, "npm-registry": text, provenance: { type: "boolean" } });
+try {
+  await interruptibly(publish);
+} catch (error) {
+  console.error(`publish: ${messageOf(error)}`);
+  process.exitCode = 1;
+}
+
+/** @param {import("./setup/run.mjs").Job} job */
+async function publish(job) {
+  const folder = parseFolder("--from", options.from);
+  const registry = parseRegistry(options.registry);
+  const npmRegistry = parseUrl("--npm-registry", options["npm-registry"]);
+  const release = { job, registry, ...(await readRelease(folder)) };
+  const { helm, engine } = requirePrograms(["npm", "skopeo"]);
+
+  // The chart needs the image. The client comes last, because npm never accepts a version twice.
+  const uploads = [
+    imageUpload(release, engine),
+    await chartUpload(release, helm),
+    await clientUpload(release, npmRegistry, options.provenance === true),
+  ];
+  const taken = uploads.filter(({ found }) => found === "other").map(({ name }) => name);
+  if (taken.length > 0) {
+    throw new Error(`another build is published as ${taken.join(" and ")}. Publish that build's folder, or set a new version.`);
+  }
+  for (const { name, found, upload } of uploads) {
+    if (found === "nothing") await upload();
+    console.log(`publish  ${name} ${found === "same" ? "was already" : "is"} published`);
+  }
+}

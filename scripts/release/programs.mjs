@@ -1,0 +1,15 @@
+import { findHelm, onPath } from "../tools.mjs";
+import { findEngine } from "./image.mjs";
+
+/**
+ * @param {readonly string[]} others the programs that must be on PATH, besides Helm and a container engine
+ * @throws {Error} that names every missing program
+ */
+export function requirePrograms(others) {
+  const [helm, engine] = [findHelm(), findEngine()];
+  const missing = others.filter((name) => onPath(name) === null);
+  if (helm !== null && engine !== null && missing.length === 0) return { helm, engine };
+  if (helm === null) missing.push("Helm 3 or newer");
+  if (engine === null) missing.push("Buildah or Docker with buildx");
+  throw new Error(`install these programs first: ${missing.join(", ")}.`);
+}
