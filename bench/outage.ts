@@ -5,6 +5,7 @@
  *   --times N         capacities; default 10      --seconds N       the shortest outage, which paces the writes; default 300
  *   --port N          the first of some hundred; default 19300
  */
+
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { integer } from "../cli/context.ts";
@@ -13,6 +14,7 @@ import { apiUrl, type DatacenterPlace, redisUrl, storeUrl } from "../cli/dev/lay
 import type { StoreKind } from "../cli/dev/stores.ts";
 import { CommandError } from "../cli/exit.ts";
 import { inspectRedis } from "../proposals/store/redis/inspect.ts";
+import { reportCounts } from "../scripts/counts.mjs";
 import { readOptions } from "../scripts/options.mjs";
 import { inspectStore } from "../server/store/open.ts";
 import { connect, repeat, type Send, timeMs } from "./consul/cluster.ts";
@@ -79,7 +81,7 @@ async function startLimited(scope: Scope, store: StoreKind, { capacityBytes, por
   return cluster;
 }
 
-async function measure(scope: Scope, store: StoreKind, settings: Settings): Promise<void> {
+async function measure(scope: Scope, store: StoreKind, settings: Settings): Promise<number> {
   const cluster = await startLimited(scope, store, settings);
   const [first, second, absent] = cluster.layout.datacenters as [DatacenterPlace, DatacenterPlace, DatacenterPlace];
   const survivors = [first, second].map((place) => connect(scope, apiUrl(place)));
@@ -104,6 +106,7 @@ async function measure(scope: Scope, store: StoreKind, settings: Settings): Prom
   const { text } = await connect(scope, apiUrl(absent))("GET", "/v1/kv/writes?read=local");
   if (Number(text) !== writes) throw new CommandError(`the region is ready with ${text} of ${writes} writes`);
   console.log(`  return: ready ${(returnMs / 1_000).toFixed(1)} s after its start, with all writes`);
+  return writes;
 }
 
 await runBenchmark(async (signal) => {
@@ -121,5 +124,7 @@ await runBenchmark(async (signal) => {
   const preload = `--import=data:text/javascript,process.env.EPOXY_STORE_CAPACITY=${settings.capacityBytes}`;
   process.env["NODE_OPTIONS"] = `${process.env["NODE_OPTIONS"] ?? ""} ${preload}`;
   console.log(`${describeHardware()}, ${describeLoadAverage()}`);
-  for (const store of stores) await withScope(signal, (scope) => measure(scope, store, settings));
+  let writes = 0;
+  for (const store of stores) writes += await withScope(signal, (scope) => measure(scope, store, settings));
+  reportCounts({ writes });
 });

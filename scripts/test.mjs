@@ -4,6 +4,7 @@
 //   npm test -- protocol T29       the tests in test/protocol, or in files with `protocol` in their path, whose name matches T29
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
+import { reportCounts } from "./counts.mjs";
 import { root } from "./setup/run.mjs";
 import { setup } from "./setup.mjs";
 import { needsPostgres, planStages, selectFiles, selectShard } from "./test/plan.mjs";
@@ -53,6 +54,7 @@ const reports = await Promise.all(
 );
 for (const stage of planStages(files)) reports.push(await runStage(stage, pattern));
 
-const { lines, isPassed } = summarize(reports, process.env);
+const { lines, counts, isPassed } = summarize(reports, process.env);
 console.log(lines.join("\n"));
+reportCounts(counts);
 process.exitCode = isPassed ? 0 : 1;

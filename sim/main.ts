@@ -10,6 +10,7 @@
  *   --outage       adds an outage that outlasts the bound of the log to every run, not to a quarter
  *   --load         adds an open-loop load on hot keys to every run, not to a few, and checks that its requests finish in time
  */
+import { reportCounts } from "../scripts/counts.mjs";
 import { readOptions } from "../scripts/options.mjs";
 import { addCounts, formatCoverage, reachedInRun } from "./coverage.ts";
 import { formatFailure, replayCommand } from "./failure-report.ts";
@@ -85,4 +86,5 @@ if (undecided.length > 0)
     `the linearizability check was undecided for ${undecided.length} seeds; every other invariant was checked:\n${undecided.join("\n")}`,
   );
 console.log(failed.length === 0 ? "no violations" : `${failed.length} violations:\n${failed.join("\n")}`);
+reportCounts({ runs: count, undecided: undecided.length });
 process.exitCode = failed.length === 0 ? 0 : 1;

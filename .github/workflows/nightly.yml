@@ -17,49 +17,76 @@ defaults:
 jobs:
   campaign:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix:
-        step: [simulator, client, processes]
+        include:
+          - { step: simulator, times: 4 }
+          - { step: client, times: 4 }
+          - { step: slowdown, times: 3 }
+          - { step: processes, times: 6 }
+          - { step: explorer, times: 1 }
+          - { step: fuzz, times: 1 }
+          - { step: audit, times: 1 }
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
           cache: npm
       - run: npm run setup -- --store redis,postgres
-      # Exit code 3 means that the time was over before the last seed of a full campaign.
-      - name: Run new seeds for 90 minutes
+      - name: Run new seeds
         env:
           STEP: ${{ matrix.step }}
+          TIMES: ${{ matrix.times }}
           # A seed does not repeat a run on real processes, so their logs are kept.
           EPOXY_TEST_KEEP: "1"
           TMPDIR: /tmp/nightly
         run: |
           mkdir "$TMPDIR"
-          from=$((1000000 + 10000 * GITHUB_RUN_NUMBER))
-          npm run test:release -- --step "$STEP" --minutes 90 --from "$from" --results "$TMPDIR/results.json" 2>&1 |
-            tee "$TMPDIR/output.log" || [ "$?" -eq 3 ]
+          from=$((1000000000 + 10000 * GITHUB_RUN_NUMBER))
+          npm run test:release -- --step "$STEP" --times "$TIMES" --from "$from" --results "$TMPDIR/records.jsonl"
       - uses: actions/upload-artifact@v6
         if: always()
         with:
           name: logs-${{ matrix.step }}
           path: |
-            /tmp/nightly/output.log
-            /tmp/nightly/results.json
+            /tmp/nightly/*.log
+            /tmp/nightly/records.jsonl
             /tmp/nightly/epoxy-*/logs
+
+  soak:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        case: [soak, soak-postgres]
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+          cache: npm
+      - run: npm run setup -- --store redis,postgres
+      - run: npm run faults -- torture --case ${{ matrix.case }} --out "$RUNNER_TEMP/report"
+      - uses: actions/upload-artifact@v6
+        if: always()
+        with:
+          name: report-${{ matrix.case }}
+          path: ${{ runner.temp }}/report
 
   tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
           node-version: 24
           cache: npm
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.26"
           cache: false

@@ -16,7 +16,7 @@ const slowestMax = 10;
 /**
  * @param {readonly import("./reporter.mjs").Report[]} reports
  * @param {NodeJS.ProcessEnv} env
- * @returns {{ lines: string[], isPassed: boolean }}
+ * @returns {{ lines: string[], counts: import("../counts.mjs").Counts, isPassed: boolean }}
  */
 export function summarize(reports, env) {
   const isCi = !["", "0", "false"].includes(env["CI"] ?? "");
@@ -39,5 +39,5 @@ export function summarize(reports, env) {
     lines.push("CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools");
   lines.push(`${passed} passed, ${failed} failed, ${skips.length - refused.length} skipped`);
   // A run in which no test passed proves nothing.
-  return { lines, isPassed: failed === 0 && passed > 0 };
+  return { lines, counts: { tests: passed, skipped: skips.length }, isPassed: failed === 0 && passed > 0 };
 }

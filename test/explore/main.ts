@@ -1,7 +1,9 @@
 /**
  * `npm run explore`: exhausts the small and medium bounds, gives each large one a minute, and then takes random walks for 15 seconds each.
  * `npm run explore -- SECONDS` gives each bound so many seconds, `npm run explore -- SECONDS TEXT` only those with TEXT in their name.
+ * `SEED` in the environment repeats the walks.
  */
+import { reportCounts } from "../../scripts/counts.mjs";
 import { bounds, walked } from "./bounds.ts";
 import { explore } from "./explorer.ts";
 import { linesOf, linesOfWalks } from "./report.ts";
@@ -28,12 +30,13 @@ for (const { bound, isSmall, isMedium } of bounds.filter((each) => each.bound.na
   looked++;
   if (report.exhausted) exhausted++;
 }
-const seed = Date.now() % 2 ** 31;
+const seed = Number(process.env["SEED"] ?? Date.now() % 2 ** 31);
 for (const bound of walked.filter(({ name }) => name.includes(wanted))) {
   const result = walk(bound, { seed, walksMax: 1e6, secondsMax: secondsMax / 4 });
   say(linesOfWalks(result), result.violation !== null);
 }
 console.log(`${exhausted} of ${looked} bounds exhausted; walks of seed ${seed}`);
+reportCounts({ bounds: looked, "not exhausted": looked - exhausted });
 
 function say(lines: readonly string[], broken: boolean): void {
   for (const line of lines) console.log(line);

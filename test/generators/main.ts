@@ -2,9 +2,11 @@
  * `npm run test:generators`: each of four generators, with its default settings, makes a client from /openapi.json. A program of
  * programs/ then uses it on a restored cluster. It downloads the generators, and needs Python, Go, Java and Maven.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { reportCounts } from "../../scripts/counts.mjs";
 import { outputOf } from "../../scripts/tools.mjs";
 import { restoredCluster, withoutGo, withoutPython, workFolder } from "./support.ts";
 
@@ -44,6 +46,9 @@ const GENERATORS = {
       PYTHONPATH=epoxy-client python "${programs}/openapi-python-client.py"`,
   },
 };
+
+const skipped = Object.values(GENERATORS).filter(({ skip }) => skip).length;
+reportCounts({ generators: Object.keys(GENERATORS).length - skipped, skipped });
 
 for (const [name, { skip, script }] of Object.entries(GENERATORS)) {
   test(name, { skip }, async (t) => {

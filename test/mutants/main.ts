@@ -3,8 +3,10 @@
  * and reports what catches it. `--only none` checks the unchanged code. `--seconds` is the simulator's time limit for each mutant, and 0
  * skips the simulator. `--save` writes the results to the table in spec/INVARIANTS.md.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { reportCounts } from "../../scripts/counts.mjs";
 import { readOptions } from "../../scripts/options.mjs";
 import { type Hunt, hunt, NO_MUTANT, SEEDS } from "./hunt.ts";
 import { mutants } from "./list.ts";
@@ -44,6 +46,7 @@ async function huntAll(): Promise<boolean> {
     if (values.save && found.broken === null) save(found);
     isGood &&= caught;
   }
+  reportCounts({ mutants: chosen.length });
   if (chosen.length < mutants.length && values.only !== NO_MUTANT) return isGood;
   // All the seeds that a mutant may run, however long they take.
   const clean = await hunt(null, { tests: allTests(), seedsSeconds: seedsSeconds > 0 ? Number.POSITIVE_INFINITY : 0 });

@@ -1,103 +1,108 @@
 /**
- * `npm run test:release`: runs what `.ci/run` leaves out, and ends with a table of all steps. It continues where an earlier call on the
- * same code has stopped. It exits with 1 if one of its steps failed, with 4 if one has not run, and with 3 if one is incomplete.
+ * `npm run test:release`: runs what `.ci/run` leaves out, on a committed checkout. Each command appends a record to
+ * test/release/records.jsonl, and the table of docs/testing.md follows. A command that has passed or failed for this version is not
+ * repeated. It exits with 1 if one of its steps failed, with 4 if one has not run, and with 3 if one is incomplete or was interrupted.
  *   --step NAME     runs only this step (repeatable)
- *   --minutes N     starts no step, and no batch of a campaign, after this time; 0 only prints the table
- *   --again         first discards the results of the named steps, as after the fix of a test
- *   --save          writes the table to docs/testing.md, and its results to test/release/results.json
- *   --results FILE  default: .epoxy/release.json, which begins as a copy of the saved results
- *   --from SEED     the first seed of the campaigns; default 300000
+ *   --affected      also repeats each command that a change since its commit can affect
+ *   --again         repeats the named steps in any case
+ *   --minutes N     starts no command after this time; 0 only writes the table, and lists the affected steps
+ *   --from SEED     the first seed of the campaigns; by default it follows from the version
+ *   --times N       multiplies the seeds of the campaigns
+ *   --results FILE  keeps the records in this file and the logs beside it, and changes no tracked file
+ *   --save          has no effect
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { readOptions } from "../../scripts/options.mjs";
-import { repository } from "../support/doc-blocks.ts";
-import { codeId, currentResults, type Result, record, withOutput, writeResults } from "./results.ts";
-import { type Step, steps } from "./steps.ts";
-import { tableOf, verdictOf, withTable } from "./table.ts";
+import { repository, textOf } from "../support/doc-blocks.ts";
+import { affecting, changedSince, git } from "./changes.ts";
+import { appendRecord, currentVersions, RECORDS, readRecords } from "./records.ts";
+import { runCommand } from "./run.ts";
+import { type Command, commandsOf, type Step, steps } from "./steps.ts";
+import { newestRecord, PAGE, tableOf, withTable, worstVerdict } from "./table.ts";
 
 const options = readOptions(import.meta.url, {
   step: { type: "string", multiple: true, default: [] },
-  minutes: { type: "string", default: "Infinity" },
+  affected: { type: "boolean", default: false },
   again: { type: "boolean", default: false },
-  save: { type: "boolean", default: false },
+  minutes: { type: "string", default: "Infinity" },
+  from: { type: "string" },
+  times: { type: "string", default: "1" },
   results: { type: "string" },
-  from: { type: "string", default: "300000" },
+  save: { type: "boolean" },
 });
 const names = steps.map(({ name }) => name);
 for (const name of options.step) if (!names.includes(name)) refuse(`There is no step "${name}". The steps are: ${names.join(", ")}`);
-if (!(Number(options.minutes) >= 0) || !/^\d{1,15}$/.test(options.from)) refuse("--minutes and --from take a number from 0");
+if (!(Number(options.minutes) >= 0) || !/^\d{1,15}$/.test(options.from ?? "0")) refuse("--minutes and --from take a number from 0");
+if (!/^[1-9]\d{0,3}$/.test(options.times)) refuse("--times takes a number from 1 to 9999");
 if (options.again && options.step.length === 0) refuse("--again needs --step");
 
-const saved = join(repository, "test", "release", "results.json");
-// Only `--save` changes tracked files, because `npm test` compares the page with the saved results, and is a step itself.
-const file = options.results ?? join(repository, ".epoxy", "release.json");
-if (options.results === undefined) cpSync(saved, file, { force: false });
-
-const NOTHING: Result = { runs: 0, undecided: 0, skipped: 0, seconds: 0 };
-/** The counts are at the end of a command's output. */
-const TAIL_CHARACTERS = 200_000;
-let endMs = performance.now() + 60_000 * Number(options.minutes);
-let isInterrupted = false;
-// The terminal sends Ctrl-C to the command too, which cleans up and ends.
-for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => ([endMs, isInterrupted] = [0, true]));
+const release: string = JSON.parse(textOf("package.json")).version;
+const volume = { release, from: options.from === undefined ? undefined : Number(options.from), times: Number(options.times) };
+const file = options.results === undefined ? join(repository, RECORDS) : resolve(options.results);
+const logs = options.results === undefined ? join(repository, ".epoxy", "release") : dirname(file);
+mkdirSync(logs, { recursive: true });
+const endMs = performance.now() + 60_000 * Number(options.minutes);
+const stopping = new AbortController();
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => stopping.abort(signal));
+const setting = { release, commit: git("rev-parse", "HEAD"), versions: currentVersions(), logs, signal: stopping.signal };
 
 const chosen = steps.filter(({ name }) => options.step.length === 0 || options.step.includes(name));
-if (options.again) for (const { name } of chosen) record(file, name, undefined);
-for (const step of chosen) await runStep(step);
+const runs = chosen.flatMap((step) => commandsOf(step, volume).map((command) => ({ step, ...command })));
+const due = runs.filter(isDue);
+// A program in memory takes one core, and no timeout in it depends on the load.
+const inMemory = due.filter(({ step }) => step.isInMemory);
+await Promise.all([drain(inMemory), drain(inMemory)]);
+await drain(due.filter(({ step }) => !step.isInMemory));
 
-const results = currentResults(file, steps);
-const table = tableOf(steps, results);
-const page = join(repository, "docs", "testing.md");
-if (options.save) {
-  writeResults(saved, results);
-  writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
+const table = writeTable();
+// The table is about the release's own seeds.
+if (options.results === undefined) console.log(`\n${table}\n`);
+for (const step of chosen) {
+  const files = [...new Set(runs.filter((run) => run.step === step).flatMap(changesOf))];
+  const more = files.length > 3 ? ` and ${files.length - 3} more` : "";
+  if (files.length > 0) console.log(`${step.name} can be affected by later changes to ${files.slice(0, 3).join(", ")}${more}`);
 }
-console.log(`\n${table}`);
-const verdicts = chosen.map((step) => verdictOf(step, results[step.name]));
-const exitCodes = Object.entries({ "**failed": 1, "**not run": 4, "**incomplete": 3 });
-process.exitCode = exitCodes.find(([start]) => verdicts.some((each) => each.startsWith(start)))?.[1] ?? 0;
+const verdicts = chosen.map((step) => worstVerdict(runs.filter((run) => run.step === step).map(recordOf)));
+const exitCodes = Object.entries({ failed: 1, "not run": 4, incomplete: 3, interrupted: 3 });
+process.exitCode = exitCodes.find(([verdict]) => verdicts.includes(verdict))?.[1] ?? 0;
 
-async function runStep(step: Step): Promise<void> {
-  if (performance.now() >= endMs) return;
-  const code = codeId(step.program);
-  const stored = currentResults(file, [step])[step.name];
-  // A suite that skipped tests runs again, since the machine may have their programs by now.
-  const isKept = stored !== undefined && !("lacks" in stored) && ("runs" in step || !verdictOf(step, stored).startsWith("**incomplete"));
-  let result = isKept ? stored : NOTHING;
-  const { runs = 1, batch = 1 } = "runs" in step ? step : {};
-  while (result.runs < runs && result.failed === undefined && performance.now() < endMs) {
-    const lacks = step.lacks?.() ?? null;
-    if (lacks !== null) return result.runs === 0 ? record(file, step.name, { code, lacks }) : undefined;
-    const count = Math.min(batch, runs - result.runs);
-    const command = "runs" in step ? step.commandOf(Number(options.from) + result.runs, count, result.runs / batch) : step.command;
-    console.log(`\n▶ ${step.name}: ${command}`);
-    const ran = await run(command);
-    if (isInterrupted) return;
-    if (codeId(step.program) !== code)
-      refuse("The code has changed during this step, so its result is not recorded. Run the command again.");
-    result = withOutput(result, { ...ran, command, runs: count });
-    record(file, step.name, { code, ...result });
-    if (result.failed !== undefined) console.log(`✖ ${step.name} failed. To repeat it: ${command}`);
+type Run = Command & { readonly step: Step };
+
+function recordOf({ command }: Run) {
+  const current = readRecords(file).filter((record) => record.release === release);
+  return newestRecord(current, command);
+}
+
+function changesOf(run: Run): string[] {
+  const record = recordOf(run);
+  if (record === undefined || record.lacks !== undefined) return [];
+  return affecting(run.step, changedSince(record.commit));
+}
+
+function isDue(run: Run): boolean {
+  const verdict = recordOf(run)?.verdict;
+  return options.again || (verdict !== "passed" && verdict !== "failed") || (options.affected && changesOf(run).length > 0);
+}
+
+async function drain(queue: Run[]): Promise<void> {
+  while (queue.length > 0 && performance.now() < endMs && !stopping.signal.aborted) {
+    const [changed] = changedSince(setting.commit);
+    if (changed !== undefined) refuse(`${changed} has changed, and a record must name its commit. Commit it, and run the command again.`);
+    const { step, ...command } = queue.shift();
+    const record = await runCommand(step, command, setting);
+    appendRecord(file, record);
+    writeTable();
+    const detail = record.lacks === undefined ? `${record.seconds} s` : `the machine lacks ${record.lacks}`;
+    console.log(`${record.verdict === "passed" ? "✔" : "✖"} ${step.name}: ${record.verdict}, ${detail}`);
   }
 }
 
-async function run(command: string): Promise<{ isPassed: boolean; output: string; seconds: number }> {
-  const [program, ...words] = command.split(" ");
-  const startMs = performance.now();
-  const child = spawn(program, words, { cwd: repository, stdio: ["ignore", "pipe", "inherit"] });
-  const forward = () => child.kill("SIGTERM");
-  process.once("SIGTERM", forward);
-  let output = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => {
-    process.stdout.write(text);
-    output = (output + text).slice(-TAIL_CHARACTERS);
-  });
-  const [exitCode] = await once(child, "close");
-  process.off("SIGTERM", forward);
-  return { isPassed: exitCode === 0, output, seconds: (performance.now() - startMs) / 1_000 };
+function writeTable(): string {
+  const table = tableOf(steps, release, readRecords(file));
+  const page = join(repository, PAGE);
+  if (options.results === undefined) writeFileSync(page, withTable(readFileSync(page, "utf8"), table));
+  return table;
 }
 
 function refuse(message: string): never {

@@ -1,93 +1,120 @@
 /** The table of a release claims no more than was run. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { suites } from "../faults/torture/catalog.ts";
 import { repository, textOf } from "../support/doc-blocks.ts";
-import { codeId, currentResults, readResults, record, withOutput } from "./results.ts";
-import { steps } from "./steps.ts";
-import { tableOf, verdictOf, withTable } from "./table.ts";
+import { affecting, git } from "./changes.ts";
+import { RECORDS, readRecords, verdictOf } from "./records.ts";
+import { runCommand } from "./run.ts";
+import { commandsOf, steps } from "./steps.ts";
+import { PAGE, tableOf, withTable } from "./table.ts";
 
-const nothing = { runs: 0, undecided: 0, skipped: 0, seconds: 0 };
-const after = (before, output, more = {}) => withOutput(before, { command: "it", runs: 1, isPassed: true, seconds: 1, output, ...more });
+const { scripts, version } = JSON.parse(textOf("package.json"));
+const step = { name: "it", what: "What", limit: "Limit.", commands: ["run FROM SEEDS", "run FROM SEEDS"], seeds: 10 };
+const [first, second] = commandsOf(step, { release: "0.4.0" }).map(({ command }) => command);
+const record = (command, verdict, commit = "aaaa", more = {}) => {
+  return { release: "0.4.0", step: "it", command, verdict, commit, counts: { runs: 10, undecided: 0 }, ...more };
+};
+const cellsOf = (...records) => tableOf([step], "0.4.0", records).split("\n")[2].split(" | ").slice(2, 4).join(" | ");
 
-test("a suite has passed only if it ran, succeeded and skipped nothing that it is for", () => {
-  const results = [
-    undefined,
-    { lacks: "Citus" },
-    after(nothing, "", { isPassed: false }),
-    after(nothing, "ℹ skipped 1\n3 passed, 0 failed, 2 skipped\n"),
-    after(nothing, "# pass 1\n# skipped 3\n"),
-    after(nothing, "3 passed, 0 failed, 0 skipped\n"),
+test("each release has its own seeds, and no two commands of a step share one", () => {
+  assert.deepEqual([first, second], ["run 400000 10", "run 400010 10"]);
+  assert.deepEqual(commandsOf(step, { release: "0.4.0", from: 7, times: 3 }), [
+    { command: "run 7 30", seeds: [7, 36] },
+    { command: "run 37 30", seeds: [37, 66] },
+  ]);
+});
+
+test("a command has passed only if it succeeded, reported a figure, and skipped nothing that it is for", () => {
+  const ends = [
+    [1, { runs: 5 }],
+    [null, { runs: 5 }],
+    [0, {}],
+    [0, { runs: 0 }],
+    [0, { runs: 4, skipped: 1 }],
+    [0, { runs: 5, skipped: 0 }],
   ];
   assert.deepEqual(
-    results.map((result) => verdictOf({ command: "it" }, result)),
-    [
-      "**not run**",
-      "**not run:** the machine lacks Citus",
-      "**failed:** `it`",
-      "**incomplete:** 2 skipped",
-      "**incomplete:** 3 skipped",
-      "passed",
-    ],
+    ends.map(([exitCode, counts]) => verdictOf(exitCode, counts, false)),
+    ["failed", "failed", "incomplete", "incomplete", "incomplete", "passed"],
   );
+  assert.equal(verdictOf(0, { tests: 4, skipped: 1 }, true), "passed");
 });
 
-test("the batches of a campaign add up, and undecided histories are counted apart", () => {
-  const first = after(nothing, "the linearizability check was undecided for 2 seeds; every other", { runs: 50 });
-  const second = after(first, "        1  runs with an undecided history\n", { runs: 50 });
-  assert.equal(verdictOf({ runs: 100 }, first), "**incomplete:** 50 of 100 runs without a violation, 2 of them with an undecided history");
-  assert.equal(verdictOf({ runs: 100 }, second), "passed: 100 runs, 3 of them with an undecided history");
+test("a step has passed only if all its commands have, and its row has their commits and limits", () => {
+  assert.equal(cellsOf(), " | **not run**");
+  assert.equal(cellsOf(record(first, "passed", "aaaa", { release: "0.3.0" })), " | **not run**");
+  assert.equal(cellsOf(record(first, "not run", "aaaa", { lacks: "Citus", counts: {} })), " | **not run**: the machine lacked Citus");
+  assert.equal(cellsOf(record(first, "passed")), "aaaa | **incomplete**: 10 runs");
+  const undecided = record(second, "passed", "bbbb", { counts: { runs: 10, undecided: 1 } });
+  assert.equal(cellsOf(record(first, "passed"), undecided), "aaaa, bbbb | passed: 20 runs, 1 undecided");
 });
 
-test("a campaign that ended before its last run has not passed", () => {
-  const endings = [
-    ["stack", 2, "1 runs, 0 with violations, 9 s\nfrom seed 1: 1 runs, 0 with violations, 9 s\n"],
-    ["stack", 2, "1 runs, 0 with violations, 9 s\nfrom seed 1: 2 runs, 0 with violations, 9 s\n"],
-    ["torture --case a --case b", 1, "1 runs, 0 failed; the report is in .epoxy\n"],
-    ["torture --case a --case b", 1, "2 runs, 0 failed; the report is in .epoxy\n"],
+test("no later record hides a failure", () => {
+  const failed = [record(first, "passed"), record(second, "failed")];
+  assert.equal(cellsOf(...failed, record(second, "interrupted", "bbbb")), "aaaa | **failed**: 20 runs");
+  assert.equal(cellsOf(...failed, record(second, "passed", "bbbb")), "aaaa, bbbb | passed: 20 runs; **failed** at aaaa");
+  const passed = [record(first, "passed"), record(second, "passed")];
+  assert.equal(cellsOf(...passed, record("run 7 10", "failed", "cccc")), "aaaa | passed: 20 runs; **failed** at cccc");
+});
+
+test("a record has the counts of the command itself, and not those of a program that it starts", async (t) => {
+  const logs = mkdtempSync(join(tmpdir(), "epoxy-release-"));
+  t.after(() => rmSync(logs, { recursive: true }));
+  const program = join(logs, "program.mjs");
+  writeFileSync(
+    program,
+    `import { execFileSync } from "node:child_process";
+    import { reportCounts } from ${JSON.stringify(new URL("../../scripts/counts.mjs", import.meta.url).href)};
+    reportCounts({ runs: Number(process.argv[2]) });
+    if (process.argv[2] === "2") execFileSync(process.execPath, [process.argv[1], "9"]);
+    console.log("its output");`,
+  );
+  const setting = { release: "0.4.0", commit: "HEAD", versions: {}, logs, signal: AbortSignal.abort() };
+  const { counts, verdict } = await runCommand(step, { command: `node ${program} 2` }, setting);
+  assert.deepEqual([counts, verdict], [{ runs: 2 }, "interrupted"]);
+  const log = readdirSync(logs).find((name) => name.endsWith(".log"));
+  assert.equal(readFileSync(join(logs, log), "utf8"), "its output\n");
+});
+
+test("a change affects the steps that can load it", () => {
+  const files = [
+    "biome.json",
+    "README.md",
+    "sim/faults.ts",
+    "protocol/owner.ts",
+    "proposals/store/redis/store.ts",
+    "deploy/redis/redis.conf",
   ];
-  assert.deepEqual(
-    endings.map(([command, runs, output]) => after(nothing, output, { command, runs }).runs),
-    [0, 2, 0, 1],
-  );
+  const [simulator, upgrade, install] = ["simulator", "upgrade", "install"].map((name) => steps.find((each) => each.name === name));
+  assert.deepEqual(affecting(simulator, files), files.slice(2, 4));
+  assert.deepEqual(affecting(upgrade, files), files.slice(3));
+  assert.deepEqual(affecting(install, files), files.slice(1));
 });
 
-test("results of other code are discarded", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const file = join(folder, "results.json");
-  const program = "sim/main.ts";
-  const made = { old: "0", whole: codeId(), simulated: codeId(program), other: codeId("test/explore/main.ts") };
-  for (const [name, code] of Object.entries(made)) record(file, name, { code, ...nothing });
-  const steps = [{ name: "old" }, { name: "whole" }, { name: "simulated", program }, { name: "other", program }, { name: "new" }];
-  assert.deepEqual(Object.keys(currentResults(file, steps)), ["whole", "simulated"]);
-});
-
-const commandsOf = ({ runs, batch, commandOf }) =>
-  Array.from({ length: Math.ceil(runs / batch) }, (_, nth) => commandOf(0, Math.min(batch, runs - nth * batch), nth));
-
-test("a third of the runs on real processes have two servers, with every mix of stores", () => {
-  const all = steps.filter(({ name }) => name.startsWith("processes")).flatMap(commandsOf);
-  const withTwo = all.filter((each) => each.includes("--servers 2"));
-  assert.deepEqual([all.length, withTwo.length, new Set(withTwo).size], [51, 17, 4]);
-});
-
-test("every case of the fault campaign is in one step with a single build, except the soak on Redis", () => {
-  const commands = steps
-    .flatMap((step) => step.command ?? commandsOf(step))
-    .filter((command) => !command.includes("--baseline"))
-    .join(" ");
+test("every case of the fault campaign runs once with a single build, except the soaks", () => {
+  const { commands } = steps.find(({ name }) => name === "torture");
   const all = suites.flatMap(({ cases }) => cases.map(({ name }) => name));
-  assert.deepEqual([...commands.match(/(?<=--case )\S+/g), "soak"].sort(), all.sort());
+  assert.deepEqual([...commands.join(" ").match(/(?<=--case )\S+/g), "soak", "soak-postgres"].sort(), all.sort());
 });
 
-test("every step is a script of package.json, and docs/testing.md has the recorded results", () => {
-  const { scripts } = JSON.parse(textOf("package.json"));
-  for (const step of steps) assert.ok((step.command ?? step.commandOf(1, 1, 0)).split(" ")[2] in scripts, step.name);
-  const results = readResults(join(repository, "test/release/results.json"));
-  const page = textOf("docs/testing.md");
-  assert.ok(withTable(page, tableOf(steps, results)) === page, "run: npm run test:release -- --minutes 0 --save");
+test("every script, program and page of a step exists", () => {
+  for (const { commands, program, reads = [] } of steps) {
+    for (const script of commands.join(" ").match(/(?<=npm run )\S+/g) ?? []) assert.ok(script in scripts, script);
+    for (const path of [program ?? [], reads].flat()) assert.ok(existsSync(join(repository, path)), path);
+  }
+});
+
+test("docs/testing.md has the table of the records", () => {
+  const page = textOf(PAGE);
+  const table = tableOf(steps, version, readRecords(join(repository, RECORDS)));
+  assert.ok(withTable(page, table) === page, "run: npm run test:release -- --minutes 0");
+});
+
+test("no record was ever edited or removed", () => {
+  const changes = `${git("log", "--numstat", "--format=", "--", RECORDS)}\n${git("diff", "--numstat", "HEAD", "--", RECORDS)}`;
+  assert.deepEqual(changes.match(/^\d+\t[1-9].*/gm), null);
 });

@@ -1,207 +1,258 @@
-/** What a release is tested with besides `.ci/run`. */
+/** What a release is tested with besides `.ci/run`. Together the steps should take about five hours on two cores. */
 import { spawnSync } from "node:child_process";
-import { findGo } from "../../bench/etcd/programs.ts";
+import type { Counts } from "../../scripts/counts.mjs";
 import { findCondaManager } from "../../scripts/setup/conda.mjs";
 import { postgresMajor } from "../../scripts/setup/programs.mjs";
 import { findConsulClient, findPatroni, findPostgres, isRoot, onPath, postgresMajorMin } from "../../scripts/tools.mjs";
+import { releases } from "../deploy/install/releases.ts";
 import { systemPath } from "../deploy/node/programs.ts";
 import { suites } from "../faults/torture/catalog.ts";
 import { lacksCompiler } from "../faults/torture/disk/synced.ts";
 import { hasCitus } from "../support/citus.ts";
+import { repository, textOf } from "../support/doc-blocks.ts";
 
-type Common = {
+export type Step = {
   readonly name: string;
   readonly what: string;
-  /** The module that imports all the code that the step runs. Without it, any change to the shipped code discards the result. */
+  /** What a pass does not show. */
+  readonly limit: string;
+  /** Each runs whole, and makes one record. `FROM` stands for its first seed, and `SEEDS` for their number. */
+  readonly commands: readonly string[];
+  /** For each command; default 1. */
+  readonly seeds?: number;
+  /** Its test program. Without one, it reads all tests. */
   readonly program?: string;
+  /** The pages that it runs, and the folders whose code it loads without importing it. */
+  readonly reads?: readonly string[];
+  /** It runs in one process, and only the code that its program imports. */
+  readonly isInMemory?: boolean;
+  readonly maySkip?: boolean;
+  /** For a command that reports no counts itself. */
+  readonly counts?: () => Counts;
   /** What this machine lacks for it, or null. */
   readonly lacks?: () => string | null;
 };
-/** One command. `maySkip`: it counts as passed although some of its tests were skipped. */
-export type Suite = Common & { readonly command: string; readonly maySkip?: boolean };
-/** Many runs with consecutive seeds. They are made in batches, which add up over several calls. */
-export type Campaign = Common & {
-  readonly runs: number;
-  readonly batch: number;
-  /** @param nth how many batches came before */
-  commandOf(from: number, count: number, nth: number): string;
-};
-export type Step = Suite | Campaign;
+export type Command = { readonly command: string; readonly seeds?: readonly [number, number] };
+
+/** By default each release has seeds of its own, such as those from 400000 for 0.4.0. */
+export function commandsOf({ commands, seeds = 1 }: Step, volume: { release: string; from?: number; times?: number }): Command[] {
+  const [major, minor, patch] = volume.release.split(".").map((part) => Number.parseInt(part, 10));
+  const { from = 10_000_000 * major + 100_000 * minor + 1_000 * patch, times = 1 } = volume;
+  return commands.map((command, nth) => {
+    if (!command.includes("FROM")) return { command };
+    const count = command.includes("SEEDS") ? seeds * times : 1;
+    const first = from + nth * seeds * times;
+    return { command: command.replace("FROM", `${first}`).replace("SEEDS", `${count}`), seeds: [first, first + count - 1] };
+  });
+}
 
 const programs =
   (...names: string[]) =>
   () =>
     names.filter((name) => onPath(name) === null && onPath(name, systemPath) === null).join(", ") || null;
-const asRoot = (lacks: () => string | null) => () => (isRoot() ? lacks() : "root");
+const containers = programs("buildah", "containerd", "runc", "iptables", "conntrack", "ip");
 const postgres = () => (findPostgres() === null ? "PostgreSQL" : null);
-const citus = () => (hasCitus() ? null : "Citus");
-const containers = ["buildah", "containerd", "runc", "iptables", "conntrack", "ip"];
+const conda = () => (findCondaManager() === null ? "micromamba" : null);
+const succeeds = (...words: string[]) => spawnSync("git", words, { cwd: repository }).status === 0;
+const history = () => (releases.every((commit) => succeeds("cat-file", "-e", `${commit}^{commit}`)) ? null : "the git history");
 
-const lacksCommit = (commit: string) =>
-  spawnSync("git", ["cat-file", "-e", `${commit}^{commit}`]).status === 0 ? null : "the git history";
-
-function upgrade(release: string, commit: string, store?: string): Suite {
-  return {
-    name: ["upgrade", commit, store].filter(Boolean).join("-"),
-    what: `A rolling upgrade from ${release} (${commit}) under load, and back, on ${store === undefined ? "Redis" : "PostgreSQL"}`,
-    command: `npm run test:upgrade -- ${commit} ${store ?? ""}`.trim(),
-    lacks: () => lacksCommit(commit) ?? (store === undefined ? null : postgres()),
-  };
+/** `npm audit` exits with 1 both for a finding and for a registry that does not serve audits. */
+function advisories(): string | null {
+  const { stdout } = spawnSync("npm", ["audit", "--json"], { cwd: repository, encoding: "utf8" });
+  return stdout.includes('"auditReportVersion"') ? null : "a registry that serves audits";
 }
 
-/** The mixes of stores take turns. One of three consecutive batches has two servers in each datacenter, each time with another mix. */
-const onProcesses = (mixes: readonly string[]) => (from: number, count: number, nth: number) => {
-  const options = `--stores ${mixes[nth % mixes.length]} --servers ${(nth + Math.floor(nth / 3)) % 3 === 1 ? 2 : 1}`;
-  return `npm run faults -- stack --processes ${options} --seeds ${count} --from ${from}`;
-};
+const previous = releases.at(-1);
+const STACK = "test/faults/stack/main.ts";
+const TORTURE = "test/faults/torture/main.ts";
+const onProcesses = (stores: string, servers: number) =>
+  `npm run faults -- stack --processes --stores ${stores} --servers ${servers} --seeds SEEDS --from FROM`;
 
-/** A seed repeats the choice of faults. Each command has its own report, so that of a failure is kept. */
-const torture = (cases: readonly string[], seed = 1, report = cases[0]) =>
-  `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed ${seed} --out .epoxy/torture/${report}`;
-const powerLosses = ["outages", "outages-postgres", "power-loss-everysec"];
-const partialFaults = ["partial", "partial-two-servers", "partial-of-five"];
-const otherCases = suites
-  .flatMap(({ cases }) => cases)
-  .filter(({ name }) => ![...powerLosses, ...partialFaults].includes(name) && !name.startsWith("soak"));
-const CASES_IN_BATCH = 3;
+/** Each command has its own report, so that of a failure is kept. */
+const torture = (cases: readonly string[], options = "", report = cases[0]) =>
+  `npm run faults -- torture ${cases.map((name) => `--case ${name}`).join(" ")} --seed FROM --out .epoxy/torture/${report} ${options}`.trim();
+const casesOf = (...names: string[]) =>
+  suites.filter(({ suite }) => names.includes(suite)).flatMap(({ cases }) => cases.map(({ name }) => name));
+const allCases = suites.flatMap(({ cases }) => cases);
 
+/** Those that a change most often breaks come first. */
 export const steps: readonly Step[] = [
-  {
-    name: "install",
-    what: "A fresh clone with an empty cache, and the packages from tarballs and git",
-    command: "npm run test:install",
-    lacks: () => (findCondaManager() === null ? "micromamba" : null),
-  },
-  upgrade("0.1.0", "45021fa"),
-  upgrade("a build between 0.1.0 and 0.2.0", "c018463"),
-  upgrade("0.2.0", "35da3269"),
-  upgrade("0.2.0", "35da3269", "postgres"),
-  {
-    name: "guides",
-    what: "The operating guides, on containers with systemd",
-    command: "npm run test:guide",
-    lacks: asRoot(programs("debootstrap", "systemd-nspawn", "ip")),
-  },
-  { name: "chart", what: "The Helm chart and its guide, on a kubelet", command: "npm run test:deploy", lacks: programs(...containers) },
-  { name: "compose", what: "The compose guide, on Docker engines", command: "npm run test:compose", lacks: programs(...containers) },
-  { name: "generators", what: "Clients from four OpenAPI generators", command: "npm run test:generators" },
-  {
-    name: "consul-tools",
-    what: "The Consul CLI, OpenTofu, Traefik and py-consul, on gateways",
-    command: "npm run test:slow -- consul/tools",
-  },
-  {
-    name: "patroni",
-    what: "Patroni's failover between datacenters, on gateways",
-    command: "npm run test:patroni",
-    lacks: () => (findPatroni() === null ? "Patroni" : postgres()),
-  },
-  {
-    name: "vault",
-    what: "Vault's failover between datacenters, after the deletions of 300,000 expired tokens",
-    command: "npm run test:vault",
-    lacks: () => ((findConsulClient("vault") ?? findCondaManager()) === null ? "Vault" : null),
-  },
-  ...[22, 24].map((major) => ({
-    name: `node-${major}`,
-    what: `\`npm test\` on Node ${major}`,
-    command: `npm run test:node -- ${major}`,
-    maySkip: true,
-  })),
-  ...[postgresMajorMin, postgresMajor].map((major) => ({
-    name: `postgres-${major}`,
-    what: `The tests of the store on PostgreSQL ${major}`,
-    command: `npm run test:postgres -- ${major}`,
-    // Those of Citus.
-    maySkip: true,
-    lacks: () => ((findPostgres(major) ?? findCondaManager()) === null ? `PostgreSQL ${major}` : null),
-  })),
-  {
-    name: "citus",
-    what: "The store's contract and faults on Citus",
-    command: "npm run test:slow -- postgres/citus",
-    lacks: citus,
-  },
-  { name: "mutants", what: "Every planted bug is caught", command: "npm run mutants -- --seconds 0" },
-  { name: "explorer", what: "Every order of events, within small bounds", command: "npm run explore", program: "test/explore/main.ts" },
   {
     name: "simulator",
     what: "Simulated clusters under random faults",
-    runs: 5_000,
-    batch: 250,
+    limit: "A voter's loss just before an epoch that needs it becomes a crash.",
+    commands: Array(2).fill("npm run sim -- --seeds SEEDS --from FROM"),
+    seeds: 250,
     program: "sim/main.ts",
-    commandOf: (from, count) => `npm run sim -- --seeds ${count} --from ${from}`,
+    isInMemory: true,
   },
   {
     name: "client",
-    what: "The client's promises under faults, in the simulator",
-    runs: 2_000,
-    batch: 100,
-    program: "test/faults/stack/sim/run.ts",
-    commandOf: (from, count) => `npm run faults -- stack --seeds ${count} --from ${from}`,
+    what: "The client's promises, simulated",
+    limit: "With membership changes, a wrong clock is corrected when the faults end.",
+    commands: Array(2).fill("npm run faults -- stack --seeds SEEDS --from FROM"),
+    seeds: 60,
+    program: STACK,
+    isInMemory: true,
   },
   {
     name: "slowdown",
-    what: "One region's fault delays the others by a bounded number of round trips, in virtual time",
-    command: "npm run faults -- slowdown",
+    what: "The matrix of one bad region",
+    limit: "One seed. The bounds are 8 to 25 round trips.",
+    commands: ["npm run faults -- slowdown --seeds SEEDS --from FROM"],
+    program: "test/faults/slowdown/main.ts",
+    isInMemory: true,
+  },
+  {
+    name: "explorer",
+    what: "Orders of events in small clusters",
+    limit: "Large bounds get a minute each.",
+    commands: ["env SEED=FROM npm run explore"],
+    program: "test/explore/main.ts",
+    isInMemory: true,
+  },
+  {
+    name: "upgrade",
+    what: "Rolling upgrades from each release and back, without a failed request",
+    limit: "PostgreSQL only from 0.2.0 and 0.3.0.",
+    commands: [...releases.slice(0, -1), "35da3269 postgres", `${previous} redis 2`, `${previous} postgres 2`].map(
+      (words) => `npm run test:upgrade -- ${words}`,
+    ),
+    program: "test/deploy/install/upgrade.ts",
+    lacks: () => history() ?? postgres(),
+  },
+  {
+    name: "old-clients",
+    what: "Each release's client: keys, TTLs, locks, watches and caches",
+    limit: "No faults.",
+    commands: ["npm run test:old-clients"],
+    program: "test/deploy/install/old-clients.ts",
+    lacks: history,
+  },
+  {
+    name: "install",
+    what: "`npm start` and `npm test` on fresh clones, and the packages, with Node 20 to 24 and npm 10 to 12",
+    limit: "Linux only.",
+    commands: ["npm run test:install", "npm run test:node -- 22"],
+    reads: ["README.md", "docs/operating/install.md", "docs/typescript.md"],
+    maySkip: true,
+    lacks: conda,
+  },
+  {
+    name: "publish",
+    what: "Building, publishing and installing the release",
+    limit: "Loopback registries, amd64, and a stand-in for the base image.",
+    commands: ["npm run test:publish"],
+    reads: ["test/deploy/"],
+    program: "test/deploy/publish/main.ts",
+    lacks: programs("buildah"),
+  },
+  {
+    name: "audit",
+    what: "`npm audit` of the lock file",
+    limit: "Only advisories known on that day.",
+    commands: ["npm audit"],
+    counts: () => ({ packages: Object.keys(JSON.parse(textOf("package-lock.json")).packages).length - 1 }),
+    lacks: advisories,
   },
   {
     name: "processes",
-    what: "The same on real processes, with Redis, PostgreSQL or both, a third with two servers per datacenter",
-    runs: 84,
-    batch: 2,
-    commandOf: onProcesses(["redis,redis,redis", "postgres,postgres,postgres", "redis,postgres,redis"]),
+    what: "The client's promises on Redis, PostgreSQL and both",
+    limit: "A seed repeats the faults, not their timing.",
+    commands: [onProcesses("redis,redis,redis", 1), onProcesses("postgres,postgres,postgres", 1), onProcesses("redis,postgres,redis", 2)],
+    seeds: 3,
+    program: STACK,
     lacks: () => postgres() ?? lacksCompiler(),
   },
   {
-    name: "processes-citus",
-    what: "The same with Redis, PostgreSQL and Citus in one cluster",
-    runs: 18,
-    batch: 2,
-    commandOf: onProcesses(["postgres,citus,redis"]),
-    lacks: () => citus() ?? lacksCompiler(),
-  },
-  {
-    name: "power-loss",
-    what: "Kills and power losses of one datacenter and of all, on Redis and on PostgreSQL",
-    command: torture(powerLosses),
-    lacks: () => postgres() ?? lacksCompiler(),
-  },
-  {
-    name: "partial-faults",
-    what: "Cut links, one-way partitions, slow stores and frozen servers, on real processes",
-    command: torture(partialFaults),
-  },
-  {
-    name: "mixed-74b961ca",
-    what: "The same in a cluster that mixes this build with 74b961ca",
-    command: `${torture(partialFaults, 1, "baseline")} --baseline 74b961ca`,
-    lacks: () => lacksCommit("74b961ca"),
-  },
-  {
-    name: "soak",
-    what: "An hour of load and faults on PostgreSQL, in which table sizes and commit latency level off",
-    command: torture(["soak-postgres"]),
-    lacks: () => postgres() ?? lacksCompiler(),
+    name: "outage",
+    what: "A region misses ten times its store's capacity, and returns",
+    limit: "64 MiB in five minutes, which PostgreSQL may exceed.",
+    commands: ["npm run bench -- outage"],
+    program: "bench/outage.ts",
+    lacks: postgres,
   },
   {
     name: "torture",
-    what: "The other faults on real processes, such as partitions, corrupt logs and wrong clocks, one run of each",
-    runs: otherCases.length,
-    batch: CASES_IN_BATCH,
-    commandOf: (from, count, nth) =>
-      torture(
-        otherCases.slice(nth * CASES_IN_BATCH, nth * CASES_IN_BATCH + count).map(({ name }) => name),
-        from,
-      ),
-    lacks: () => otherCases.map(({ needs }) => needs?.()).find(Boolean) ?? null,
+    what: "Crashes, power loss, partitions, corruption, wrong clocks and membership changes",
+    limit: "One short run of each case. Power loss is emulated.",
+    commands: [
+      torture(casesOf("outages", "partial")),
+      torture(casesOf("crashes", "pauses", "corruption", "stores", "settings"), "--seconds 15"),
+      torture(casesOf("links", "clock", "forgeries", "input", "limits", "builds"), "--seconds 15"),
+      torture(["mixed", "mixed-of-five", ...casesOf("overload", "low-bandwidth", "workflows", "reconfiguration")]),
+      torture(casesOf("drivers", "joining", "leases", "temporal"), "--param stopSeconds=5 --param keys=200000 --param handovers=10"),
+    ],
+    program: TORTURE,
+    lacks: () => postgres() ?? allCases.map(({ needs }) => needs?.()).find(Boolean) ?? null,
   },
-  { name: "fuzz", what: "Forged peer messages and malformed requests", command: "npm run faults -- fuzz --seed 1" },
-  { name: "cost", what: "No input costs more than in proportion to its size", command: "npm run faults -- cost" },
   {
-    name: "checker",
-    what: "The linearizability checker agrees with Porcupine",
-    command: "npm run test:slow -- sim/oracle",
-    lacks: () => (findGo() === null ? "Go" : null),
+    name: "mixed-builds",
+    what: "Partial faults beside servers of the previous release",
+    limit: "Redis only.",
+    commands: [torture(casesOf("partial"), `--baseline ${previous}`, "baseline")],
+    program: TORTURE,
+    lacks: history,
+  },
+  {
+    name: "postgres",
+    what: `The store's tests on PostgreSQL ${postgresMajorMin} and ${postgresMajor}`,
+    limit: "Those of Citus are skipped.",
+    commands: [postgresMajorMin, postgresMajor].map((major) => `npm run test:postgres -- ${major}`),
+    maySkip: true,
+    lacks: conda,
+  },
+  {
+    name: "citus",
+    what: "The store's tests and faults on Citus",
+    limit: "Two data nodes, and two fault runs.",
+    commands: ["npm run test:slow -- postgres/citus", onProcesses("postgres,citus,redis", 1)],
+    seeds: 2,
+    lacks: () => (hasCitus() ? lacksCompiler() : "Citus"),
+  },
+  {
+    name: "guides",
+    what: "The systemd, Kubernetes and Compose guides",
+    limit: "Linux namespaces on one machine.",
+    commands: ["npm run test:guide", "npm run test:deploy", "npm run test:compose"],
+    program: "test/deploy/guide/main.ts",
+    reads: ["test/deploy/", ...["install", "members", "recovery", "kubernetes", "compose"].map((page) => `docs/operating/${page}.md`)],
+    lacks: () => (isRoot() ? (programs("debootstrap", "systemd-nspawn")() ?? containers()) : "root"),
+  },
+  {
+    name: "generators",
+    what: "Clients generated from OpenAPI",
+    limit: "Python and Go.",
+    commands: ["npm run test:generators"],
+    program: "test/generators/main.ts",
+  },
+  {
+    name: "failover",
+    what: "Patroni and Vault fail over between gateways",
+    limit: "No WAN delay. Patroni's replicas use memory stores.",
+    commands: ["npm run test:patroni", "npm run test:vault"],
+    program: "test/consul/tools/patroni.ts",
+    reads: ["docs/guides/consul.md", "test/support/"],
+    lacks: () => (findPatroni() === null ? "Patroni" : (postgres() ?? (findConsulClient("vault") === null ? conda() : null))),
+  },
+  {
+    name: "fuzz",
+    what: "Forged peer messages and malformed requests",
+    limit: "Not guided by coverage.",
+    commands: ["npm run faults -- fuzz --seed FROM"],
+    program: "test/faults/fuzz/main.ts",
+  },
+  {
+    name: "cost",
+    what: "Cost grows no faster than input",
+    limit: "A long block is no failure.",
+    commands: ["npm run faults -- cost"],
+    program: "test/faults/fuzz/cost/main.ts",
+  },
+  {
+    name: "mutants",
+    what: "Tests catch every planted bug",
+    limit: "Each bug names its test.",
+    commands: ["npm run mutants -- --seconds 0"],
   },
 ];

@@ -1,32 +1,52 @@
-/** The table of a release. Only a step that ran in full is shown as passed. */
-import type { Outcome, Results } from "./results.ts";
-import type { Step } from "./steps.ts";
+/** The table of a release, from its records. A step has passed only if the newest run of each of its commands has. */
+import type { RunRecord, Verdict } from "./records.ts";
+import { commandsOf, type Step } from "./steps.ts";
 
-export const HEADER = "| Step | What it tests | Result |";
+export const PAGE = "docs/testing.md";
+const HEADER = "| Step | What it tests | Commit | Result | Limit |";
+const WORST_FIRST: readonly Verdict[] = ["failed", "interrupted", "incomplete", "not run", "passed"];
 
-const number = (count: number) => count.toLocaleString("en-US");
-
-export function verdictOf(step: Step, result: Outcome | undefined): string {
-  if (result === undefined) return "**not run**";
-  if ("lacks" in result) return `**not run:** the machine lacks ${result.lacks}`;
-  if (result.failed !== undefined) return `**failed:** \`${result.failed}\``;
-  if ("runs" in step) {
-    const undecided = result.undecided === 0 ? "" : `, ${number(result.undecided)} of them with an undecided history`;
-    if (result.runs >= step.runs) return `passed: ${number(result.runs)} runs${undecided}`;
-    return `**incomplete:** ${number(result.runs)} of ${number(step.runs)} runs without a violation${undecided}`;
-  }
-  if (result.skipped === 0) return "passed";
-  return `${step.maySkip === true ? "passed," : "**incomplete:**"} ${result.skipped} skipped`;
+/** An attempt that did not finish says nothing about the code, so it does not replace one that did. */
+export function newestRecord(records: readonly RunRecord[], command: string): RunRecord | undefined {
+  const own = records.filter((record) => record.command === command);
+  return own.findLast(({ verdict }) => verdict !== "interrupted" && verdict !== "not run") ?? own.at(-1);
 }
 
-export function tableOf(steps: readonly Step[], results: Results): string {
-  const rows = steps.map((step) => `| \`${step.name}\` | ${step.what} | ${verdictOf(step, results[step.name])} |`);
-  return [HEADER, "| --- | --- | --- |", ...rows].join("\n");
+export function worstVerdict(records: readonly (RunRecord | undefined)[]): Verdict {
+  const verdicts = records.map((record) => record?.verdict ?? "not run");
+  if (verdicts.includes("passed") && verdicts.includes("not run")) verdicts.push("incomplete");
+  return WORST_FIRST.find((verdict) => verdicts.includes(verdict)) ?? "not run";
+}
+
+const commitsOf = (records: readonly RunRecord[]) => [...new Set(records.map(({ commit }) => commit.slice(0, 8)))].join(", ");
+
+function countsOf(records: readonly RunRecord[]): string {
+  const sums = new Map<string, number>();
+  for (const { counts } of records) for (const [unit, count] of Object.entries(counts)) sums.set(unit, (sums.get(unit) ?? 0) + count);
+  return [...sums].flatMap(([unit, count]) => (count === 0 ? [] : [`${count.toLocaleString("en-US")} ${unit}`])).join(", ");
+}
+
+function rowOf(step: Step, release: string, records: readonly RunRecord[]): string {
+  const own = records.filter((record) => record.release === release && record.step === step.name);
+  const newest = commandsOf(step, { release }).map(({ command }) => newestRecord(own, command));
+  const ran = newest.filter((record) => record !== undefined && record.lacks === undefined);
+  const lacks = newest.find((record) => record?.lacks !== undefined)?.lacks;
+  const verdict = worstVerdict(newest);
+  const details = [countsOf(ran), lacks && `the machine lacked ${lacks}`].filter(Boolean).join("; ");
+  // A failure stays visible after its fix, and so does one with other seeds.
+  const failures = own.filter((record) => record.verdict === "failed" && !newest.includes(record));
+  const result = [verdict === "passed" ? verdict : `**${verdict}**`, details].filter(Boolean).join(": ");
+  const others = failures.length === 0 ? "" : `; **failed** at ${commitsOf(failures)}`;
+  return `| \`${step.name}\` | ${step.what} | ${commitsOf(ran)} | ${result}${others} | ${step.limit} |`;
+}
+
+export function tableOf(steps: readonly Step[], release: string, records: readonly RunRecord[]): string {
+  return [HEADER, "| --- | --- | --- | --- | --- |", ...steps.map((step) => rowOf(step, release, records))].join("\n");
 }
 
 /** Replaces the table in the text of a page. */
 export function withTable(page: string, table: string): string {
   const start = page.indexOf(HEADER);
-  if (start < 0) throw new Error(`the page has no line "${HEADER}"`);
+  if (start < 0) throw new Error(`${PAGE} has no line "${HEADER}"`);
   return page.slice(0, start) + table + page.slice(page.indexOf("\n\n", start));
 }

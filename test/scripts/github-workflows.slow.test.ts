@@ -29,11 +29,17 @@ test("the jobs of CI run the static checks, the quick tests and every shard of t
   );
 });
 
-test("the nightly workflow runs every campaign of a release that needs neither Citus nor root", () => {
-  const leftOut = ["processes-citus", "torture"];
+test("the nightly workflow multiplies every campaign of a release that does not need Citus", () => {
   const { jobs } = parse(readFileSync(join(folder, "nightly.yml"), "utf8"));
+  const campaigns = steps.filter(({ name, commands }) => name !== "citus" && commands.some((command) => command.includes("SEEDS")));
+  const multiplied = jobs.campaign.strategy.matrix.include.filter(({ times }) => times > 1);
   assert.deepEqual(
-    jobs.campaign.strategy.matrix.step,
-    steps.filter((step) => "runs" in step && !leftOut.includes(step.name)).map(({ name }) => name),
+    multiplied.map(({ step }) => step),
+    campaigns.map(({ name }) => name),
   );
+  for (const { step } of jobs.campaign.strategy.matrix.include)
+    assert.ok(
+      steps.some(({ name }) => name === step),
+      step,
+    );
 });

@@ -2,6 +2,7 @@
  * `npm run test:patroni`: three datacenters, each with a replica, a gateway and a Patroni node with the guide's settings. The replicas and
  * gateways run in this process. They use the real clock, because Patroni does, so an overloaded machine can cause a failover.
  */
+
 import assert from "node:assert/strict";
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
@@ -10,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parse } from "yaml";
 import { epoxyRoleUrl } from "../../../cli/dev/postgres-files.ts";
 import { systemRuntime } from "../../../epoxy-client/src/core/runtime.ts";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { systemClock } from "../../../server/clock.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { deleteAtExit } from "../../support/leftovers.ts";
@@ -162,4 +164,5 @@ test("Patroni has at most one primary across three datacenters", async (t) => {
     }),
   );
   assert.equal(terms.length, 3, JSON.stringify(terms));
+  reportCounts({ failovers: terms.length - 1 });
 });

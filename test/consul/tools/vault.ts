@@ -2,6 +2,7 @@
  * `npm run test:vault [-- --tokens N]`: two Vault nodes with the guide's settings, on the gateways of two datacenters of a local cluster.
  * The standby takes over after the deletions of N expired tokens, by default 300000. Vault comes from conda-forge.
  */
+
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
 import { type TestContext, test } from "node:test";
@@ -10,6 +11,7 @@ import { integer } from "../../../cli/context.ts";
 import { startCluster } from "../../../cli/dev/cluster.ts";
 import { apiUrl, consulUrl } from "../../../cli/dev/layout.ts";
 import { createClient } from "../../../epoxy-client/src/client.ts";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { installPrograms } from "../../../scripts/setup/install-programs.mjs";
 import { vault } from "../../../scripts/setup/programs.mjs";
@@ -108,5 +110,6 @@ test(`a standby in another datacenter takes over after the deletions of ${tokens
   await standby.call("secret/db", root, { password: "second" });
   assert.equal((await standby.call("sys/seal-status")).sealed, false);
   t.diagnostic(`Behind ${tokens * deleted.length} tombstones, the standby had restored its leases after ${Math.round(tookMs / 1_000)} s.`);
+  reportCounts({ tombstones: tokens * deleted.length });
   standby.kill();
 });

@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { findCondaManager } from "../../../scripts/setup/conda.mjs";
 import { root } from "../../../scripts/setup/run.mjs";
+import { installNode, installNpm } from "../../../scripts/setup/toolchain.mjs";
 import { apiAt } from "../../support/api.ts";
 import { freeBase } from "../../support/cluster.ts";
 import { eventually, scaled } from "../../support/wait.ts";
@@ -17,7 +19,13 @@ const withheld = /^(go|sudo|temporal|chromium.*|nginx|(redis|valkey)-.*)$/;
 /** Only against hanging. The time to the first put is printed, because it depends on the machine and the network. */
 const startMs = scaled(15 * 60_000);
 
-describe("a fresh clone", { skip: findCondaManager() === null && "needs micromamba, mamba, conda or pixi on PATH" }, () => {
+const skip = findCondaManager() === null && "needs micromamba, mamba, conda or pixi on PATH";
+let testsPassed = 0;
+
+describe("a fresh clone with Node 20 and npm 10", { skip }, () => testFreshClone("20", "10"));
+describe("a fresh clone with Node 24 and npm 12", { skip }, () => testFreshClone("24", "12"));
+
+function testFreshClone(nodeVersion: string, npmVersion: string): void {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-fresh-"));
   const [clone, home, cache, bin, tmp] = ["epoxy", "home", "cache", "bin", "tmp"].map((name) => join(folder, name));
   const user = process.getuid() === 0 ? { uid: nobody, gid: nobody } : {};
@@ -38,7 +46,14 @@ describe("a fresh clone", { skip: findCondaManager() === null && "needs micromam
     execFileSync("git", ["clone", "--quiet", "--no-hardlinks", root, clone]);
     for (const each of [home, cache, bin, tmp]) mkdirSync(each);
     const linked = new Set();
-    for (const from of process.env.PATH.split(delimiter).filter((each) => existsSync(each) && !each.includes("node_modules"))) {
+    // Copies, because the user may not reach the cache.
+    const toolchain = [installNode(nodeVersion), installNpm(npmVersion)].map((from, nth) => {
+      cpSync(dirname(from), join(folder, `toolchain-${nth}`), { recursive: true, verbatimSymlinks: true });
+      return join(folder, `toolchain-${nth}`, ".bin");
+    });
+    for (const from of [...toolchain, ...process.env.PATH.split(delimiter)].filter(
+      (each) => existsSync(each) && !each.includes("node_modules"),
+    )) {
       for (const name of readdirSync(from).filter((each) => !withheld.test(each) && !linked.has(each))) {
         linked.add(name);
         symlinkSync(join(from, name), join(bin, name));
@@ -47,6 +62,11 @@ describe("a fresh clone", { skip: findCondaManager() === null && "needs micromam
     if (user.uid !== undefined) execFileSync("chown", ["-R", `${nobody}:${nobody}`, clone, home, cache, tmp]);
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
+
+  test("PATH has these versions", async () => {
+    const { output } = await start("sh", "-c", "node --version; npm --version").ended;
+    assert.match(output, new RegExp(`^v${nodeVersion}\\..*\\n${npmVersion}\\.`));
+  });
 
   test("`npx epoxy` before the set-up says what to run", async () => {
     const { code, output } = await start("npx", "epoxy", "dev").ended;
@@ -80,6 +100,9 @@ describe("a fresh clone", { skip: findCondaManager() === null && "needs micromam
   test("`npm test` passes", async (t) => {
     const { code, output } = await start("npm", "test").ended;
     assert.equal(code, 0, output.slice(-20_000));
-    t.diagnostic(output.trim().split("\n").at(-1));
+    const summary = output.trim().split("\n").at(-1);
+    t.diagnostic(summary);
+    testsPassed += Number.parseInt(summary, 10);
+    reportCounts({ tests: testsPassed });
   });
-});
+}

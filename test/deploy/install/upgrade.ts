@@ -4,20 +4,21 @@
  * from this build, back from the earlier one, and from this one again. Then the cluster gets the newest format and a lock. Meanwhile
  * programs with the earlier client library and with this one read and write: no request may fail, and no acknowledged write may be lost.
  */
+
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
-import { createRequire } from "node:module";
+import { cpSync, existsSync, mkdtempSync, renameSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { fileURLToPath } from "node:url";
 import { createClient } from "../../../epoxy-client/src/client.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { findRedis, findTemporal } from "../../../scripts/tools.mjs";
 import { bodyOf } from "../../support/api.ts";
 import { startCluster, type TestCluster } from "../../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../../support/wait.ts";
+import { builtAt, clientOf } from "./releases.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 /** What an installed package has, beside those that it depends on. */
@@ -68,6 +69,7 @@ try {
     );
   }
   console.log(`format ${defaultFormats.newest} and a lock; ${load.answered()} requests succeeded, and none failed`);
+  reportCounts({ requests: load.answered() });
 } finally {
   await cluster?.end();
   rmSync(folder, { recursive: true, force: true });
@@ -79,21 +81,6 @@ function withRedisOnPath(): Record<string, string> {
   return { PATH: `${folder}${delimiter}${process.env["PATH"]}`, TEMPORAL_CLI: findTemporal() };
 }
 
-/** A checkout of the commit with its build. It is kept for the next time. */
-function builtAt(name: string): string {
-  const id = execFileSync("git", ["rev-parse", "--short=12", `${name}^{commit}`], { cwd: root, encoding: "utf8" }).trim();
-  const checkout = join(root, ".epoxy", "released", id);
-  if (existsSync(join(checkout, "dist"))) return checkout;
-  rmSync(checkout, { recursive: true, force: true });
-  mkdirSync(checkout, { recursive: true });
-  const archive = execFileSync("git", ["archive", id], { cwd: root, maxBuffer: 2 ** 30 });
-  execFileSync("tar", ["-x", "-C", checkout], { input: archive });
-  // The versions of the packages are the same since the first release.
-  symlinkSync(join(root, "node_modules"), join(checkout, "node_modules"));
-  execFileSync(process.execPath, [join(checkout, "scripts", "build.mjs")], { cwd: checkout, stdio: "inherit" });
-  return checkout;
-}
-
 /** Replaces the package under running processes, as npm does. */
 function install(from: string): void {
   const next = join(folder, "next");
@@ -101,11 +88,6 @@ function install(from: string): void {
   symlinkSync(join(root, "node_modules"), join(next, "node_modules"));
   if (existsSync(place)) renameSync(place, join(folder, `before-${Date.now()}`));
   renameSync(next, place);
-}
-
-/** Resolves the public import path, because the file behind it differs between releases. */
-function clientOf(checkout: string): string {
-  return pathToFileURL(createRequire(join(checkout, "package.json")).resolve("epoxy/client")).href;
 }
 
 /** SIGTERM to its worker and server; `epoxy dev` starts them again, from what is installed by then. */

@@ -6,9 +6,11 @@
  *   --report FILE  also appends the result to this file, as a line of JSON
  * SIGINT or SIGTERM ends the current phase, and the report counts what was sent. Exits with code 1 if a check failed.
  */
+
 import { appendFileSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { decodeReply } from "../../../protocol/wire/versioned.ts";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { Secret } from "../../../server/access/secret.ts";
 import { apiAt, bodyOf, NoResponse } from "../../support/api.ts";
@@ -74,6 +76,7 @@ try {
   const run = await fuzz(cluster);
   console.log(JSON.stringify(run, null, 1));
   if (values.report !== undefined) appendFileSync(values.report, `${JSON.stringify(run)}\n`);
+  reportCounts({ inputs: run.forged + run.signed + run.requests });
   process.exitCode = run.wrong.length === 0 ? 0 : 1;
 } finally {
   await cluster.end();

@@ -12,6 +12,7 @@
  *   --ms                      prints milliseconds, as the client's part always does
  *   --observe                 also checks the simulator's invariants
  */
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { addCounts } from "../../../sim/coverage.ts";
 import { CLIENT_FAULTS, exceededBounds } from "./bounds.ts";
@@ -113,4 +114,5 @@ for (const part of chosen("parts", ["replicas", "client"]))
       await runTable(part === "client", REGIONS.slice(0, Number(regions)), Number(servers));
 if (cells === 0) refuse("These options select no cell. See --help.");
 console.log(["", ...failures, `${cells} cells, ${failures.length} failed`].join("\n"));
+reportCounts({ cells });
 process.exitCode = failures.length > 0 ? 1 : 0;

@@ -7,6 +7,7 @@
  *   --memory       the simulator's search for collections that grow with finished work
  *   --trace        prints the simulator's trace of each run
  */
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { reachedInRun, recoveryCounts } from "../../../sim/coverage.ts";
 import { startTortureCluster } from "../torture/cluster.ts";
@@ -54,6 +55,7 @@ try {
   await cluster?.end();
 }
 console.log(`${tally.describe()}\nfrom seed ${from}: ${summary()}`);
+reportCounts({ runs, undecided: tally.of("runs with an undecided history"), skipped: count - runs });
 process.exit(failed === 0 ? 0 : 1);
 
 /** Ends the process with exit code 2 if the option is not valid. */

@@ -11,10 +11,12 @@
  *   --list                      shows what there is
  * Exits with code 1 if a run failed.
  */
+
 import { execFileSync } from "node:child_process";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { baselineLauncher } from "../../../bench/etcd/programs.ts";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
 import { baselineProcesses } from "./baseline.ts";
 import { suites } from "./catalog.ts";
@@ -132,6 +134,8 @@ async function campaign(): Promise<number> {
   for (const file of [values.sum, values.figures]) if (file !== undefined) appendFileSync(file, markdownOf(commit, results));
   const failed = results.filter(({ violations }) => violations.length > 0).length;
   console.log(`${results.length} runs, ${failed} failed; the report is in ${values.out}`);
+  const undecided = results.filter(({ verdict }) => verdict === "unknown").length;
+  reportCounts({ runs: results.length, undecided, skipped: wanted.length * Number(values.runs) - results.length });
   return failed === 0 ? 0 : 1;
 }
 

@@ -5,6 +5,7 @@
  *   --quick          small inputs only, as in `npm run test:slow`
  * Exits with code 1 if there is a finding. A long block alone is none, since it depends on the machine.
  */
+import { reportCounts } from "../../../../scripts/counts.mjs";
 import { readOptions } from "../../../../scripts/options.mjs";
 import { fileTargets } from "./files.ts";
 import { peerTargets } from "./peers.ts";
@@ -34,4 +35,5 @@ for (const targetsOf of [routeTargets, peerTargets, fileTargets]) {
   for (const end of endings.splice(0).reverse()) await end();
 }
 console.log(`${targets} targets, ${findings} findings, ${slow} targets with a block of more than ${SLOW_BLOCK_MS} ms`);
+reportCounts({ targets, [`blocked the event loop over ${SLOW_BLOCK_MS} ms`]: slow });
 process.exitCode = findings > 0 || targets === 0 ? 1 : 0;

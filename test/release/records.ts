@@ -1,0 +1,60 @@
+/** The evidence of releases: one line of JSON for each run of a command. Records are only ever appended. */
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { availableParallelism, cpus, totalmem, type } from "node:os";
+import { join } from "node:path";
+import type { Counts } from "../../scripts/counts.mjs";
+import { findPostgres, findRedis, findTemporal, outputOf } from "../../scripts/tools.mjs";
+
+export const RECORDS = "test/release/records.jsonl";
+
+export type Verdict = "passed" | "failed" | "incomplete" | "interrupted" | "not run";
+export type RunRecord = {
+  readonly release: string;
+  readonly step: string;
+  readonly commit: string;
+  readonly command: string;
+  /** The first and the last seed. Absent if the command has its own fixed seeds, or none. */
+  readonly seeds?: readonly [number, number];
+  readonly versions: Readonly<Record<string, string>>;
+  readonly startedAt: string;
+  readonly seconds: number;
+  readonly verdict: Verdict;
+  readonly counts: Counts;
+  /** What the machine lacked for a command that did not run. */
+  readonly lacks?: string;
+};
+
+export function readRecords(file: string): RunRecord[] {
+  const lines = existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
+  return lines.filter((line) => line.trim() !== "").map((line) => JSON.parse(line));
+}
+
+export function appendRecord(file: string, record: RunRecord): void {
+  appendFileSync(file, `${JSON.stringify(record)}\n`);
+}
+
+/** An exit code of 0 is not enough, since a campaign also has it if it left out cases, or ran none. */
+export function verdictOf(exitCode: number | null, counts: Counts, maySkip: boolean): Verdict {
+  if (exitCode !== 0) return "failed";
+  const [figure = 0] = Object.values(counts);
+  return figure > 0 && (maySkip || !counts["skipped"]) ? "passed" : "incomplete";
+}
+
+/** The programs that a command finds on this machine, unless it names others. */
+export function currentVersions(): Record<string, string> {
+  const postgres = findPostgres();
+  const programs = {
+    node: "node",
+    npm: "npm",
+    redis: findRedis(),
+    postgres: postgres && join(postgres, "postgres"),
+    temporal: findTemporal(),
+  };
+  const versions = Object.entries(programs).flatMap(([name, program]) => {
+    const output = (program && outputOf(program, "--version")) ?? "";
+    const version = /\d+(\.\d+)+/.exec(output)?.[0];
+    return version === undefined ? [] : [[output.startsWith("Valkey") ? "valkey" : name, version]];
+  });
+  const machine = `${type()}, ${availableParallelism()} × ${cpus()[0]?.model}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
+  return { ...Object.fromEntries(versions), machine };
+}
