@@ -1,8 +1,10 @@
 /** The gateway's connection to Epoxy: the client, and the few calls that its public interface lacks. All of them retry and fail over. */
+
 import { assembleWithTransport, type ClientOptions, type Credential } from "../../epoxy-client/src/assemble.ts";
 import type { Client } from "../../epoxy-client/src/client.ts";
 import type { Runtime } from "../../epoxy-client/src/core/runtime.ts";
-import { jsonBody, keyedCall } from "../../epoxy-client/src/kv/commands.ts";
+import { jsonBody } from "../../epoxy-client/src/kv/commands.ts";
+import { grantCall } from "../../epoxy-client/src/kv/leases.ts";
 import type { Ports } from "../../epoxy-client/src/transport/http.ts";
 import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
@@ -92,10 +94,7 @@ export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy
       const callOf = (path: string): Call<Page> => ({ ...get<Page>(path, "entries", timeoutMs), needs: needsOf(read) });
       return call(transports[read], { ...callOf(path), older: () => callOf(olderPath) });
     },
-    async grant(ttlMs) {
-      const request = keyedCall({ method: "POST", path: "/v1/leases", ...jsonBody({ ttlMs }), take: jsonWith<{ id: string }>("id") }, {});
-      return (await call(transport, { ...request, canMultiplex: false })).id;
-    },
+    grant: async (ttlMs) => (await call(transport, grantCall({ ttlMs }, {}))).id,
     async tokenBase(timeoutMs) {
       tokenBase ??= (await call(transports.local, get<{ tokenBase: number }>("/console/token-base", "tokenBase", timeoutMs))).tokenBase;
       return tokenBase;

@@ -12,8 +12,6 @@ import { releaseLock } from "./transact.ts";
 const ROUND_MS = { min: 200, jitter: 600 };
 const LEASE_MS_MIN = 2_000;
 
-export { pagesOf };
-
 export type Reaper = {
   /** Releases the locks that the index has for these sessions, if they have ended. */
   release(sessions: readonly string[]): Promise<void>;

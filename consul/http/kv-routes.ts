@@ -1,18 +1,18 @@
 /** `/v1/kv/` and `/v1/txn`. */
+
 import type { FastifyInstance, FastifyReply } from "fastify";
 import type { ConsulValue } from "../../input/consul-value.ts";
 import { folderOf } from "../../server/collect/folders.ts";
 import { type ReadMode, TIMEOUT_MS } from "../cluster/epoxy.ts";
 import { listPages } from "../cluster/lists.ts";
 import type { Query, Result } from "../cluster/queries.ts";
-import { pagesOf } from "../cluster/reaper.ts";
 import type { Range } from "../cluster/subscriptions.ts";
 import { transact, transactStale } from "../cluster/transact.ts";
 import { parseTransaction } from "../rules/bodies.ts";
 import { trackContention } from "../rules/busy-keys.ts";
 import { checkKey, checkPrefix, holderIdOf, sessionIdOf, uint64Of } from "../rules/fields.ts";
 import { keyIndex, prefixIndex, summaryOf } from "../rules/indexes.ts";
-import { RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
+import { pagesOf, RESULTS_BYTES_MAX, VALUE_BYTES_MAX } from "../rules/limits.ts";
 import { namesOf } from "../rules/paths.ts";
 import { keysOf, planTransaction, resultsAt } from "../rules/plans.ts";
 import { itemOf, SESSIONS, type Stored } from "../rules/records.ts";

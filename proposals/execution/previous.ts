@@ -2,8 +2,9 @@
 
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { Limits } from "../../protocol/limits.ts";
+import { overlay } from "../../protocol/overlay.ts";
 import { emptyKeyState } from "../../protocol/state-machine.ts";
-import type { Change, KeyState, View } from "../../protocol/types.ts";
+import type { Change, View } from "../../protocol/types.ts";
 import { changeWeight } from "../../protocol/wire/weight.ts";
 import { assertFormat, type Context } from "../core/context.ts";
 
@@ -33,13 +34,13 @@ export async function resetPrevious(ctx: Context): Promise<void> {
  * @param before the state before the component
  */
 export function withPrevious(before: View, changes: readonly Change[], limits: Limits): Change[] {
-  const latest = new Map<string, KeyState | null>();
+  const latest = overlay(before);
   let bytesLeft = limits.encodedBytesMax;
   return changes.map((change) => {
-    const previous = change.writes.flatMap(({ kind, id, record }) => {
-      if (kind !== "value") return [];
-      const { value, version } = (latest.has(id) ? latest.get(id) : before.get("value", id)) ?? emptyKeyState;
-      latest.set(id, record);
+    const previous = change.writes.flatMap((write) => {
+      if (write.kind !== "value") return [];
+      const { value, version } = latest.get("value", write.id) ?? emptyKeyState;
+      latest.put(write);
       return [{ value, version }];
     });
     const full = { ...change, previous };

@@ -4,6 +4,7 @@
  */
 import { Agent, type Dispatcher } from "undici";
 import type { Addressed, FrozenEpoch, Replica, UnexecutedInstance } from "../../proposals/api.ts";
+import { singleFlight } from "../../proposals/core/single-flight.ts";
 import { type Advisory, type Clock, type DatabaseName, PeerRefused } from "../../proposals/ports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, Member } from "../../protocol/types.ts";
@@ -14,7 +15,6 @@ import type { ReconfigurationView } from "../http/app-deps.ts";
 import type { ConnectPeer } from "../peers/connect.ts";
 import { QUERY_PATH } from "../peers/paths.ts";
 import type { PeerQuery } from "../peers/queries.ts";
-import { singleFlight } from "../single-flight.ts";
 import type { Figures } from "../telemetry/figures.ts";
 import type { Outlook } from "../telemetry/outlook.ts";
 

@@ -1,11 +1,11 @@
 /** Queries the coordinator's workflow for the state of a membership change. */
 import type { Client } from "@temporalio/client";
+import { singleFlight } from "../../proposals/core/single-flight.ts";
 import type { Clock } from "../../proposals/ports.ts";
 import type { coordinator } from "../../workflows/coordinator.ts";
 import * as messages from "../../workflows/messages.ts";
 import { systemClock } from "../clock.ts";
 import type { ReconfigurationView } from "../http/app-deps.ts";
-import { singleFlight } from "../single-flight.ts";
 import { GRPC, grpcCode, type OpenClient, type TemporalSettings } from "./connection.ts";
 
 /** How long a query is retried while the coordinator's workflow is busy with other queries. */

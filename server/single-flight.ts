@@ -1,1 +1,0 @@
-export { singleFlight } from "../proposals/core/single-flight.ts";
