@@ -68,6 +68,7 @@ describe("the summary", () => {
     const report = run(t, [`test("a", () => {}); test("b", { skip: "Citus is missing: install it" }, () => {});`]);
     assert.deepEqual(summarize([report], { CI: "true" }), {
       lines: ["Skipped (1): Citus is missing: install it", "1 passed, 0 failed, 1 skipped"],
+      counts: { tests: 1, skipped: 1 },
       isPassed: true,
     });
   });
