@@ -47,7 +47,7 @@ jobs:
           mkdir "$TMPDIR"
           from=$((1000000000 + 10000 * GITHUB_RUN_NUMBER))
           npm run test:release -- --step "$STEP" --times "$TIMES" --from "$from" --results "$TMPDIR/records.jsonl"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: logs-${{ matrix.step }}
@@ -71,7 +71,7 @@ jobs:
           cache: npm
       - run: npm run setup -- --store redis,postgres
       - run: npm run faults -- torture --case ${{ matrix.case }} --out "$RUNNER_TEMP/report"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: report-${{ matrix.case }}
@@ -92,7 +92,7 @@ jobs:
           cache: false
       - name: Run the tests with a new seed
         run: SEED=$((1000000000 + 10000 * GITHUB_RUN_NUMBER)) .ci/run 2>&1 | tee "$RUNNER_TEMP/output.log"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: logs-tests

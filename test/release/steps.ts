@@ -143,9 +143,9 @@ export const steps: readonly Step[] = [
     what: "Building, publishing and installing the release",
     limit: "Loopback registries, amd64, and a stand-in for the base image.",
     commands: ["npm run test:publish"],
-    reads: ["test/deploy/"],
+    reads: ["test/deploy/", "docs/operating/install.md", "docs/typescript.md", "epoxy-client/README.md"],
     program: "test/deploy/publish/main.ts",
-    lacks: programs("buildah"),
+    lacks: programs("buildah", "skopeo"),
   },
   {
     name: "audit",

@@ -1,4 +1,5 @@
 /** `npm run test:compose`: builds the image, and carries out docs/operating/compose.md on Docker engines of its own. */
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { buildImages } from "../node/index.ts";
 import { followGuide } from "./guide.ts";
 import { machineNames, startMachines } from "./machines.ts";
@@ -17,6 +18,7 @@ try {
     console.log(`✔ ${name} (${Math.round((performance.now() - startedMs) / 1_000)} s)`);
   }
   console.log(`compose  ${steps.length} steps passed`);
+  reportCounts({ steps: steps.length });
 } catch (error) {
   process.exitCode = 1;
   const logs = `docker ps --all --format '{{.Names}} {{.Status}}' | while read -r name status; do

@@ -4,12 +4,14 @@
  * block, and `while tokyo is lost` for the rest of the guides. `at 10.6.0.1` first moves the machine to that address. Needs root on Debian,
  * with debootstrap and systemd-container.
  */
+
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { readVersion } from "../../../scripts/release/version.mjs";
 import { findTemporal } from "../../../scripts/tools.mjs";
 import { type Block, blocksOf, repository } from "../../support/doc-blocks.ts";
@@ -49,6 +51,7 @@ try {
   for (const machine of machines.values()) await machine.cutPower();
   await checkOlderInstallation();
   console.log(`guide  ${blocks.length} blocks of ${PAGES.join(", ")} did what they say`);
+  reportCounts({ blocks: blocks.length });
 } catch (error) {
   for (const machine of [...machines.values()].filter((each) => each.isOn()))
     console.error(`The log of ${machine.name}:\n${machine.run("journalctl --unit 'epoxy*' --lines 30 --output cat || true")}`);

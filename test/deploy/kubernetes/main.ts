@@ -4,7 +4,9 @@
  *   --attach      uses the node that `node --import tsx test/deploy/node/main.ts up` keeps, and leaves the releases there
  *   --from STEP   with --attach, continues at the step whose name begins with these words
  */
+
 import { parseArgs } from "node:util";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { onPath } from "../../../scripts/tools.mjs";
 import { attachNode, buildImages, startNode } from "../node/index.ts";
 import { postgresFolder } from "./database.ts";
@@ -33,6 +35,7 @@ try {
   const unplayed = workstation.unplayed();
   if (options.from === undefined && unplayed.length > 0) throw new Error(`no step ran these blocks: ${unplayed.join(", ")}`);
   console.log(`deploy  ${steps.length - first} steps passed`);
+  reportCounts({ steps: steps.length - first });
 } catch (error) {
   process.exitCode = 1;
   console.error(await workstation.diagnostics());

@@ -2,8 +2,10 @@
  * `npm run test:publish`: builds a release with npm's scripts turned off, publishes it to registries on loopback, and forms a cluster from
  * what a user downloads. Each test needs the state that the previous ones left. Needs Debian, with Skopeo and the packages of test:deploy.
  */
+
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { reportCounts } from "../../../scripts/counts.mjs";
 import { blocksOf, checkOutput, textOf } from "../../support/doc-blocks.ts";
 import { required } from "../chart/helm.ts";
 import { startWorkstation } from "./workstation.ts";
@@ -115,5 +117,6 @@ describe("a release", () => {
     const example = blockOf("epoxy-client/README.md", "createClient").replace("127.0.0.1:7110", api(1)).replace("127.0.0.1:7120", api(3));
     checkOutput("epoxy-client/README.md", example, await at.run("cd from-registry; node --input-type=module", example));
     assert.equal(await at.run(`${fromImage} --api http://${api(2)} get greeting`), "hello");
+    reportCounts({ artifacts: Number(await at.run("ls release/epoxy-* | wc -l")) });
   });
 });
