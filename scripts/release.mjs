@@ -13,6 +13,7 @@ import { dirname, join } from "node:path";
 import { readOptions } from "./options.mjs";
 import { parseArchitectures, parseFolder, parseRegistry, parseUrl } from "./release/arguments.mjs";
 import { buildChart } from "./release/chart.mjs";
+import { requireTrackedFiles } from "./release/checkout.mjs";
 import { filesOf, writeChecksums } from "./release/files.mjs";
 import { buildImage } from "./release/image.mjs";
 import { notesOf } from "./release/notes.mjs";
@@ -41,6 +42,7 @@ async function release(job) {
   const notes = notesOf(readFileSync(join(root, "CHANGELOG.md"), "utf8"), version, options.tag);
   if (existsSync(out)) throw new Error(`${out} exists. Delete it, or give --out a new folder.`);
   const { helm, engine } = requirePrograms(["npm", "tar"]);
+  requireTrackedFiles(root);
 
   // Beside `out`, so that one rename completes the release.
   mkdirSync(dirname(out), { recursive: true });

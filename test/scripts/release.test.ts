@@ -1,11 +1,12 @@
 /** What building and publishing refuse before they do any work. `npm run test:publish` builds and publishes. */
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { parseArchitectures, parseRegistry, parseUrl } from "../../scripts/release/arguments.mjs";
+import { requireTrackedFiles } from "../../scripts/release/checkout.mjs";
 import { filesOf, readRelease, writeChecksums } from "../../scripts/release/files.mjs";
 import { notesOf } from "../../scripts/release/notes.mjs";
 import { repository } from "../support/doc-blocks.ts";
@@ -32,6 +33,22 @@ test("a build refuses a wrong tag, an existing folder and missing programs, and 
   assert.match(refusalOf(folder, `${build} .`), /exists\. Delete it/);
   assert.match(refusalOf(folder, `${build} out`), /first: npm, tar, Helm 3 or newer, Buildah or Docker with buildx\./);
   assert.deepEqual(readdirSync(folder), []);
+});
+
+test("a build refuses untracked and ignored files, but only in the folders that it ships", (t) => {
+  const folder = emptyFolder(t);
+  const write = (...files) => {
+    for (const file of files) {
+      mkdirSync(dirname(join(folder, file)), { recursive: true });
+      writeFileSync(join(folder, file), "");
+    }
+  };
+  for (const file of ["package.json", ".dockerignore", ".gitignore"]) cpSync(join(repository, file), join(folder, file));
+  write("deploy/helm/epoxy/values.yaml", "server/main.ts", "secrets/ca.key", "dist/main.js", "node_modules/a/index.js");
+  for (const words of ["init -q", "add ."]) execFileSync("git", words.split(" "), { cwd: folder });
+  requireTrackedFiles(folder);
+  write("deploy/helm/epoxy/.env", "deploy/secrets/ca.key", "server/tls.key");
+  assert.throws(() => requireTrackedFiles(folder), /published: deploy\/helm\/epoxy\/\.env, deploy\/secrets\/, server\/tls\.key\. Move/);
 });
 
 test("publishing has no default destination", (t) => {
