@@ -50,6 +50,7 @@ const setting = { release, commit: git("rev-parse", "HEAD"), versions: currentVe
 const chosen = steps.filter(({ name }) => options.step.length === 0 || options.step.includes(name));
 const runs = chosen.flatMap((step) => commandsOf(step, volume).map((command) => ({ step, ...command })));
 const due = runs.filter(isDue);
+const finished = new Set<string>();
 // A program in memory takes one core, and no timeout in it depends on the load.
 const inMemory = due.filter(({ step }) => step.isInMemory);
 await Promise.all([drain(inMemory), drain(inMemory)]);
@@ -64,6 +65,8 @@ for (const step of chosen) {
   if (files.length > 0) console.log(`${step.name} can be affected by later changes to ${files.slice(0, 3).join(", ")}${more}`);
 }
 const verdicts = chosen.map((step) => worstVerdict(runs.filter((run) => run.step === step).map(recordOf)));
+// An earlier pass does not stand in for a repetition that did not finish.
+if (due.some((run) => !finished.has(run.command))) verdicts.push("incomplete");
 const exitCodes = Object.entries({ failed: 1, "not run": 4, incomplete: 3, interrupted: 3 });
 process.exitCode = exitCodes.find(([verdict]) => verdicts.includes(verdict))?.[1] ?? 0;
 
@@ -92,6 +95,7 @@ async function drain(queue: Run[]): Promise<void> {
     const { step, ...command } = queue.shift();
     const record = await runCommand(step, command, setting);
     appendRecord(file, record);
+    if (record.verdict === "passed" || record.verdict === "failed") finished.add(record.command);
     writeTable();
     const detail = record.lacks === undefined ? `${record.seconds} s` : `the machine lacks ${record.lacks}`;
     console.log(`${record.verdict === "passed" ? "✔" : "✖"} ${step.name}: ${record.verdict}, ${detail}`);

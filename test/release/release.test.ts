@@ -1,5 +1,6 @@
 /** The table of a release claims no more than was run. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -78,6 +79,16 @@ test("a record has the counts of the command itself, and not those of a program 
   assert.deepEqual([counts, verdict], [{ runs: 2 }, "interrupted"]);
   const log = readdirSync(logs).find((name) => name.endsWith(".log"));
   assert.equal(readFileSync(join(logs, log), "utf8"), "its output\n");
+});
+
+test("an earlier pass does not make an unfinished repetition succeed", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-release-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const results = join(folder, "records.jsonl");
+  writeFileSync(results, JSON.stringify(record("npm audit", "passed", "HEAD", { release: version, step: "audit" })));
+  const words = ["--import", "tsx", "test/release/main.ts", "--step", "audit", "--minutes", "0", "--results", results];
+  const exitCodeOf = (...more) => spawnSync(process.execPath, [...words, ...more], { cwd: repository }).status;
+  assert.deepEqual([exitCodeOf(), exitCodeOf("--again")], [0, 3]);
 });
 
 test("a change affects the steps that can load it", () => {
