@@ -1,6 +1,7 @@
 /** The present step of each datacenter that the coordinator changes. */
 import type { ClusterResponse, ReconfigurationStep } from "../epoxy-client/src/core/types.ts";
 import { stepsOf } from "../input/legacy-messages.ts";
+import { quantity } from "../input/quantity.ts";
 
 /** By name. Empty if no change is in progress, or if the coordinator does not respond or is still reading the cluster. */
 export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reconfiguration">): ReadonlyMap<string, ReconfigurationStep> {
@@ -10,5 +11,5 @@ export function stepsInProgress({ reconfiguration }: Pick<ClusterResponse, "reco
 
 /** For example "learning, 90 log entries behind". */
 export function describeStep({ stage, lag, error }: ReconfigurationStep): string {
-  return `${stage}${lag === null ? "" : `, ${lag} log entries behind`}${error === null ? "" : ` (${error})`}`;
+  return `${stage}${lag === null ? "" : `, ${quantity(lag, "log entry", "log entries")} behind`}${error === null ? "" : ` (${error})`}`;
 }

@@ -6,7 +6,8 @@ export function formatCount(count: number): string {
 
 /** "1 key", "2 keys" */
 export function plural(count: number, noun: string): string {
-  return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;
+  const shown = formatCount(count);
+  return `${shown} ${noun}${shown === "1" ? "" : "s"}`;
 }
 
 export function formatBytes(bytes: number): string {

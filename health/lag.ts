@@ -1,5 +1,5 @@
 /** A member's lag, its progress and the time left. Only the other datacenters know how far behind it is. */
-import { formatCount, formatEstimate, plural } from "./format.ts";
+import { formatEstimate, plural } from "./format.ts";
 
 type LaggingPeer = {
   readonly id: number;
@@ -93,7 +93,7 @@ export function describeLag(lag: Lag): string {
     state === "catchingUp" && (isFallingBehind(lag) ? "not catching up" : "catching up"),
     instances !== null && `${plural(instances, "instance")} behind`,
     doneShare !== null && !isFallingBehind(lag) && `${Math.floor(100 * doneShare)}% done`,
-    perSecond !== null && `${formatCount(perSecond)} ${state === "snapshot" ? "records" : "instances"} a second`,
+    perSecond !== null && `${plural(perSecond, state === "snapshot" ? "record" : "instance")} a second`,
     secondsLeft !== null && `${formatEstimate(secondsLeft)} left`,
   ];
   const isBoundFirst = secondsToBound !== null && secondsToBound < (secondsLeft ?? Number.POSITIVE_INFINITY);

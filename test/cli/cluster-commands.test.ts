@@ -259,7 +259,7 @@ describe("cluster commands", () => {
     const said = await doctor(redis.url);
     assert.match(said, /^BAD\tRedis\tappendfsync is 'everysec', so a power loss would lose acknowledged writes$/m);
     assert.match(said, /^Redis: run 'CONFIG SET appendfsync always'/m);
-    assert.match(said, /^BAD\tRedis\tRedis is at its maxmemory \(1 bytes\) and refuses new writes$/m);
+    assert.match(said, /^BAD\tRedis\tRedis is at its maxmemory \(1 byte\) and refuses new writes$/m);
     assert.match(said, /^Redis: raise it with 'CONFIG SET maxmemory /m);
     await queryRedis(redis.url, [
       ["CONFIG", "SET", "appendfsync", "always"],

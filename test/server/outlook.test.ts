@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Registry } from "prom-client";
+import { describeStep } from "../../health/change-steps.ts";
 import { describeLag, isFallingBehind, lagOf } from "../../health/lag.ts";
 import { createStop } from "../../proposals/stop.ts";
 import { createContentsEstimator } from "../../server/store/contents.ts";
@@ -111,4 +112,10 @@ test("an idle store is sampled every ten minutes and a growing one at once, and 
       usedBytes,
     );
   }
+});
+
+test("a lag or a rate that is shown as 1 has the singular", () => {
+  const lag = { state: "catchingUp", instances: 1, perSecond: 1.02, doneShare: null, secondsLeft: 1, secondsToBound: null } as const;
+  assert.equal(describeLag(lag), "catching up, 1 instance behind, 1 instance a second, about 1 s left");
+  assert.equal(describeStep({ name: "tokyo", code: "learning", stage: "learning", lag: 1, error: null }), "learning, 1 log entry behind");
 });

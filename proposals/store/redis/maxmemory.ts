@@ -23,6 +23,6 @@ export function createMaxmemoryCheck(): (call: Call) => Promise<string | null> {
     const { used, max } = parseMemory(`${await unlessRefused(call("INFO", "memory"))}`);
     isFull = max > 0 && used > (isFull ? max * FULL_ABOVE_SHARE : max);
     if (!isFull) return null;
-    return `Redis is at its maxmemory (${max} bytes) and refuses new writes: ${FULL_REMEDY}.`;
+    return `Redis is at its maxmemory (${max} ${max === 1 ? "byte" : "bytes"}) and refuses new writes: ${FULL_REMEDY}.`;
   };
 }
