@@ -1,9 +1,11 @@
 /** Builds the state that all parts of a replica share. */
+
 import { InvariantViolation } from "../protocol/assert.ts";
 import type { ReplicaId } from "../protocol/types.ts";
 import { createBlocked } from "./core/blocked.ts";
 import { allOpen, type Context, type Upcalls } from "./core/context.ts";
 import { createExecutedSet } from "./core/executed-set.ts";
+import { createFailureLog } from "./core/failures.ts";
 import { createHealthTracker } from "./core/health.ts";
 import { createIdentity } from "./core/identity-cache.ts";
 import { createInFlight } from "./core/in-flight.ts";
@@ -34,7 +36,8 @@ export type ProcessOptions = {
 };
 
 export function createContext(ports: Ports, options: ProcessOptions, upcalls: Upcalls): Context {
-  const fatal = fatalTo(options);
+  const stopIfInvariantViolated = stopperOf(options);
+  const failures = { stopIfInvariantViolated, logFailure: createFailureLog(ports.log, ports.clock) };
   const stop = createStop();
   const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx) });
   const votingGuard = createVotingGuard(identity, ports.store.database);
@@ -44,18 +47,18 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   const ctx: Context = {
     ...ports,
     ...upcalls,
-    store: watched(withVerifiedWrites(checked, { identity, votingGuard }), fatal),
+    store: watched(withVerifiedWrites(checked, { identity, votingGuard }), stopIfInvariantViolated),
     build: options.build,
     processName: options.processName,
     stop,
-    fatal,
+    ...failures,
     identity,
     votingGuard,
     health: createHealthTracker({ ...ports, identity }),
     pauses: createPauseDetector(ports.clock),
     readiness: createReadiness(() => ctx),
     inFlight: createInFlight(ports),
-    waiters: createWaiters({ ...ports, stop, fatal, poll: (ids) => pollAwaited(ctx, ids) }),
+    waiters: createWaiters({ ...ports, ...failures, stop, poll: (ids) => pollAwaited(ctx, ids) }),
     executed,
     progress: createProgressCache(executed),
     blocked,
@@ -66,8 +69,8 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   return ctx;
 }
 
-/** See Context.fatal. */
-function fatalTo({ onFatal }: ProcessOptions): Context["fatal"] {
+/** See Failures.stopIfInvariantViolated. */
+function stopperOf({ onFatal }: ProcessOptions): Context["stopIfInvariantViolated"] {
   const reported = new WeakSet<Error>();
   const report =
     onFatal ??
@@ -83,12 +86,12 @@ function fatalTo({ onFatal }: ProcessOptions): Context["fatal"] {
 }
 
 /** Wraps a store to report an invariant violation in a transaction, even if the transaction's caller catches the error. */
-function watched(store: Store, fatal: Context["fatal"]): Store {
+function watched(store: Store, stopIfInvariantViolated: Context["stopIfInvariantViolated"]): Store {
   return {
     ...store,
     transact: (step, options) =>
       store.transact(step, options).catch((error: unknown) => {
-        fatal(error);
+        stopIfInvariantViolated(error);
         throw error;
       }),
   };

@@ -185,13 +185,13 @@ function buildReader(ctx: Context, propose: Propose): Reader {
 type LeaseInputs = { readonly cluster: ClusterStatus; readonly keyCounts: KeyCounts; readonly propose: Propose };
 
 function buildLeases(ctx: Context, { cluster, keyCounts, propose }: LeaseInputs): Leases {
-  const { store, clock, random, limits, permissions, fatal } = ctx;
+  const { store, clock, random, limits, permissions, stopIfInvariantViolated } = ctx;
   const expiryClock = createExpiryClock({ clock, limits, cluster });
   const watch = createLeaseWatch(expiryClock, limits);
   const scan = createLeaseScan({ store, clock, limits, cluster, watch, keyCounts });
   const counts = createLeaseCounts({ store, clock, limits, cluster, expiryClock, watch });
   const expiry = createExpiry({ store, clock, limits, cluster, expiryClock, watch, scan, counts, propose });
-  const renewals = createRenewals({ clock, limits, propose, fatal });
+  const renewals = createRenewals({ clock, limits, propose, stopIfInvariantViolated });
   const api = createLeaseApi({ store, clock, random, limits, permissions, cluster, expiryClock, watch, scan, expiry, renewals, propose });
   return { api, expiryClock, watch, scan, expiry };
 }

@@ -113,7 +113,7 @@ async function dispatchSafely(ctx: Context, parts: Dependencies, request: PeerRe
     return await dispatch(ctx, parts, request, header);
   } catch (error) {
     if (error instanceof EpoxyError) return { kind: "refused", code: error.code, message: error.message };
-    ctx.fatal(error);
+    ctx.stopIfInvariantViolated(error);
     about(ctx.log, { ...instanceOf(request), peer: header.from }).error({ request: request.kind, err: error }, "a peer request failed");
     if (error instanceof Contradiction) return { kind: "refused", code: "contradiction", message: error.message };
     return { kind: "refused", code: "internal", message: "this replica could not handle the request; its log says why" };
@@ -291,8 +291,8 @@ async function commitAccepted(ctx: Context, commit: PeerRequestOf<"commit">): Pr
   try {
     await handleAcceptor(ctx, commit);
   } catch (error) {
-    ctx.fatal(error);
-    about(ctx.log, { instance: commit.id }).debug({ error: String(error) }, "commit failed; waiting for the Commit");
+    ctx.stopIfInvariantViolated(error);
+    ctx.logFailure("commit failed; waiting for the Commit", error, { instance: commit.id });
   }
 }
 
@@ -300,8 +300,8 @@ async function followCommit(ctx: Context, id: InstanceId, executed: Executed | n
   try {
     await afterCommit(ctx, [[id, executed]]);
   } catch (error) {
-    ctx.fatal(error);
-    about(ctx.log, { instance: id }).debug({ error: String(error) }, "execution failed for now; the sweep will retry");
+    ctx.stopIfInvariantViolated(error);
+    ctx.logFailure("execution failed for now; the sweep will retry", error, { instance: id });
   }
 }
 

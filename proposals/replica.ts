@@ -20,6 +20,7 @@ import {
   requireIdentity,
   suspected,
 } from "./core/context.ts";
+import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { quorumReachable } from "./core/reachable.ts";
 import type { ProcessOptions } from "./create-context.ts";
@@ -67,7 +68,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     recover: (id, timeoutMs) => recoverNow(parts, id, timeoutMs),
     report: () => report(parts),
     async reportNow() {
-      await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(ctx.fatal);
+      await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(stopOrLog(ctx, "the store could not be read for a report"));
       return report(parts);
     },
     stuck: parts.recovery.stuckFor,
@@ -82,11 +83,11 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
     async stop() {
       ctx.stop.abort();
       await Promise.all(loops);
-      await parts.heartbeats.deregister().catch(ctx.fatal);
+      await parts.heartbeats.deregister().catch(stopOrLog(ctx, "the heartbeat of this process could not be removed"));
     },
     verifyStorage() {
       markUnverified(ctx);
-      syncStep(parts).catch(ctx.fatal);
+      syncStep(parts).catch(stopOrLog(ctx, "the storage could not be verified; the next sync will retry"));
     },
     setUnsafeStore: ctx.votingGuard.setUnsafeStore,
     header: (to) => requestHeader(ctx, to),
@@ -292,6 +293,7 @@ async function coordinatorRequest(
     return expect(reply, "coordinatorReply", `replica ${coordinator}`);
   } catch (error) {
     if (error instanceof EpoxyError) throw error;
+    ctx.logFailure("no reply from the coordinator", error, { peer: coordinator });
     throw new EpoxyError(
       "outcomeUnknown",
       `the coordinator's datacenter (replica ${coordinator}) did not confirm whether it accepted this change: check the members before you retry`,

@@ -23,8 +23,8 @@ export async function learnChain(ctx: Context, links: readonly ChainLink[]): Pro
 /** Stores links piggybacked on a reply, in the background. If that fails, the next sync delivers them again. */
 export function takeLinks(ctx: Context, links: readonly ChainLink[]): void {
   learnChain(ctx, links).catch((error) => {
-    ctx.fatal(error);
-    ctx.log.debug({ error: String(error) }, "the new links of the config chain could not be stored; the next sync brings them again");
+    ctx.stopIfInvariantViolated(error);
+    ctx.logFailure("the new links of the config chain could not be stored; the next sync brings them again", error);
   });
 }
 

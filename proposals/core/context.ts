@@ -1,4 +1,5 @@
 /** The state that the parts of one replica share, and the queries on it. */
+
 import { linkOf } from "../../protocol/chain.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { formatOf } from "../../protocol/format.ts";
@@ -9,6 +10,7 @@ import type { Ports, Transaction } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Blocked } from "./blocked.ts";
 import type { ExecutedSet } from "./executed-set.ts";
+import type { Failures } from "./failures.ts";
 import type { HealthTracker } from "./health.ts";
 import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
 import type { InFlight } from "./in-flight.ts";
@@ -52,14 +54,13 @@ export type Readiness = {
  * fields and call its methods. State that one part alone needs belongs to that part (parts.ts).
  */
 export type Context = Ports &
-  Upcalls & {
+  Upcalls &
+  Failures & {
     readonly build: string;
     /** Names this process among those that work on the same store. */
     readonly processName: string;
     /** Set when the replica is being stopped. */
     readonly stop: Stop;
-    /** Must be called with every caught error. An InvariantViolation stops the process; other errors are left to the caller. */
-    readonly fatal: (error: unknown) => void;
 
     readonly identity: Identity;
     readonly votingGuard: VotingGuard;

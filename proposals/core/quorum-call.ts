@@ -5,7 +5,7 @@ import { valueWeight } from "../../protocol/wire/weight.ts";
 import { createStop, type StopSignal } from "../stop.ts";
 import { takeLinks } from "./chain.ts";
 import { type Context, respondedSince, suspected } from "./context.ts";
-import { about, instanceOf } from "./log-subject.ts";
+import { instanceOf } from "./log-subject.ts";
 
 export type Replies = Map<ReplicaId, PeerReply>;
 
@@ -79,7 +79,7 @@ export function startQuorumCall<T>(ctx: Context, input: QuorumCallInput<T>): Quo
       if (concluded !== null) finish(concluded);
     } catch (error) {
       // `conclude` is our own code: the caller gets the error, and an InvariantViolation stops the process.
-      ctx.fatal(error);
+      ctx.stopIfInvariantViolated(error);
       fail(error);
     }
   };
@@ -184,9 +184,8 @@ async function sendOnce(
     if (response.reply.kind === "staleEpoch") takeLinks(ctx, response.reply.links);
     return response.reply;
   } catch (error) {
-    ctx.fatal(error);
-    if (!signal.aborted)
-      about(ctx.log, { ...instanceOf(request), peer: to }).debug({ request: request.kind, error: String(error) }, "no reply");
+    ctx.stopIfInvariantViolated(error);
+    if (!signal.aborted) ctx.logFailure("no reply", error, { ...instanceOf(request), peer: to }, { request: request.kind });
     return null;
   }
 }

@@ -1,6 +1,7 @@
 import type { InstanceId } from "../../protocol/types.ts";
 import type { Ports } from "../ports.ts";
 import type { Stop } from "../stop.ts";
+import { type Failures, stopOrLog } from "./failures.ts";
 
 /**
  * Requests that wait until an instance is executed. If this process executes it, execution calls `wake`. If another process of this replica
@@ -15,14 +16,14 @@ export type Waiters = {
   has(id: InstanceId): boolean;
 };
 
-type Dependencies = Pick<Ports, "clock" | "limits"> & {
-  readonly stop: Stop;
-  readonly fatal: (error: unknown) => void;
-  /** Reads these instances from the store, and calls `wake` for those that are executed. */
-  readonly poll: (ids: readonly InstanceId[]) => Promise<unknown>;
-};
+type Dependencies = Pick<Ports, "clock" | "limits"> &
+  Failures & {
+    readonly stop: Stop;
+    /** Reads these instances from the store, and calls `wake` for those that are executed. */
+    readonly poll: (ids: readonly InstanceId[]) => Promise<unknown>;
+  };
 
-export function createWaiters({ clock, limits, stop, fatal, poll }: Dependencies): Waiters {
+export function createWaiters({ clock, limits, stop, poll, ...failures }: Dependencies): Waiters {
   const waiters = new Map<InstanceId, Set<() => void>>();
   let isPolling = false;
 
@@ -55,7 +56,7 @@ export function createWaiters({ clock, limits, stop, fatal, poll }: Dependencies
     for (let ids = [...waiters.keys()]; ids.length > 0 && !stop.signal.aborted; ids = [...waiters.keys()]) {
       await clock.sleep(limits.outcomePollMs, stop.signal);
       // If the store is unreachable, the next round retries.
-      await poll(ids.filter((id) => waiters.has(id))).catch(fatal);
+      await poll(ids.filter((id) => waiters.has(id))).catch(stopOrLog(failures, "the store could not be polled for outcomes"));
     }
     isPolling = false;
     for (const id of [...waiters.keys()]) wake(id);

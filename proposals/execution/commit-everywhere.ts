@@ -33,7 +33,10 @@ async function commitShortAt(
   instance: CommittedInstance,
   options: PeerRequestOptions,
 ): Promise<void> {
-  const response = await ctx.peers.request(to, short, options).catch(() => null);
+  const response = await ctx.peers.request(to, short, options).catch((error: unknown) => {
+    ctx.logFailure("no reply to a short Commit", error, { peer: to });
+    return null;
+  });
   const isAcknowledged = response !== null && ctx.health.recordReply(to, response, null) && response.reply.kind === "ok";
   ctx.meter.count("epoxy_short_commits_total", { outcome: isAcknowledged ? "acknowledged" : "failed" });
   if (!isAcknowledged && !suspected(ctx, to)) await commitAt(ctx, to, instance, { ...options, mayWaitMs: 0 });
@@ -45,8 +48,9 @@ async function commitAt(ctx: Context, to: ReplicaId, instance: CommittedInstance
     try {
       const response = await ctx.peers.request(to, { kind: "commit", id, epoch, value, deps }, options);
       if (ctx.health.recordReply(to, response, null) && response.reply.kind !== "refused") return;
-    } catch {
-      // No reply. Retry below, unless the member is suspected.
+    } catch (error) {
+      // Retry below, unless the member is suspected.
+      ctx.logFailure("no reply to a Commit", error, { instance: id, peer: to });
     }
     if (suspected(ctx, to)) return;
     await ctx.clock.sleep(100 * 2 ** attempt, ctx.stop.signal);

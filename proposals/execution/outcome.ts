@@ -38,7 +38,8 @@ async function readInstance(ctx: Context, id: InstanceId): Promise<InstanceRecor
   try {
     const [record] = await ctx.store.read("instance", [instanceName(id)]);
     return record ?? null;
-  } catch {
+  } catch (error) {
+    ctx.logFailure("the outcome could not be read", error, { instance: id });
     return null; // The store is unreachable, so the outcome is not known yet.
   }
 }

@@ -9,11 +9,14 @@ export type Renewals = {
   renew(lease: LeaseId): Promise<CommandResult | undefined>;
 };
 
-type Dependencies = Pick<Ports, "clock" | "limits"> & { readonly propose: Propose; readonly fatal: (error: unknown) => void };
+type Dependencies = Pick<Ports, "clock" | "limits"> & {
+  readonly propose: Propose;
+  readonly stopIfInvariantViolated: (error: unknown) => void;
+};
 
 type Request = { readonly resolve: (result: CommandResult | undefined) => void; readonly reject: (error: unknown) => void };
 
-export function createRenewals({ clock, limits, propose, fatal }: Dependencies): Renewals {
+export function createRenewals({ clock, limits, propose, stopIfInvariantViolated }: Dependencies): Renewals {
   const queued = new Map<LeaseId, Request[]>();
 
   function flush(): void {
@@ -30,7 +33,7 @@ export function createRenewals({ clock, limits, propose, fatal }: Dependencies):
       const results = outcome.kind === "results" ? outcome.results : [];
       for (const [i, [, requests]] of batch.entries()) for (const { resolve } of requests) resolve(results[i]);
     } catch (error) {
-      fatal(error);
+      stopIfInvariantViolated(error);
       for (const [, requests] of batch) for (const { reject } of requests) reject(error);
     }
   }

@@ -24,6 +24,7 @@ import type { PeerReply, PeerRequestOf } from "../../protocol/messages.ts";
 import { boundary, inSettled, makeSettled } from "../../protocol/settled.ts";
 import type { Epoch, InstanceId, ReplicaId, ReplicaState } from "../../protocol/types.ts";
 import { allOpen, applyStep, applyWrites, type Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
@@ -81,7 +82,7 @@ export function createEpochEntry(ctx: Context, parts: Dependencies): () => Promi
   return () => {
     running ??= enterEpochs(ctx, parts)
       .catch((error) => {
-        ctx.fatal(error);
+        ctx.stopIfInvariantViolated(error);
         ctx.log.warn({ error: String(error) }, "this replica could not enter the newest epoch yet; it will retry");
       })
       .finally(() => {
@@ -128,7 +129,10 @@ async function enterNextEpoch(ctx: Context, parts: Dependencies, { epoch, self }
     if (reply.kind !== "activated") return true;
     ctx.failpoint?.("after activate");
     about(ctx.log, { epoch: reply.epoch }).info({ drainedMs: Math.round(ctx.clock.monotonicMs() - sinceMs) }, "activated");
-    if (isAtEnd) void compareWithVoters(ctx, epoch, digest).catch(ctx.fatal);
+    if (isAtEnd)
+      void compareWithVoters(ctx, epoch, digest).catch(
+        stopOrLog(ctx, "the digest of the epoch could not be compared with those of the voters"),
+      );
     return true;
   } finally {
     digestCall?.stop();
@@ -206,7 +210,9 @@ async function commitNopsOutsideK(ctx: Context): Promise<void> {
       };
     }, options);
     for (const id of wrong)
-      ctx.fatal(new Contradiction(`instance ${instanceName(id)} was committed as a command, but its epoch was closed without it`));
+      ctx.stopIfInvariantViolated(
+        new Contradiction(`instance ${instanceName(id)} was committed as a command, but its epoch was closed without it`),
+      );
     // The next instances of this replica have these Nops below their floors. The others could not execute those without knowing the Nops.
     for (const { id, epoch } of nops)
       if (ownerOf(id) === ctx.identity.replica?.self) commitEverywhere(ctx, { id, epoch, value: "nop", deps: NO_DEPS });

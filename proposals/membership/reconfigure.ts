@@ -317,7 +317,9 @@ function notifyOwnServers(ctx: Context, link: ChainLink): void {
   const url = link.members.members.find(({ id }) => id === self)?.peerUrl;
   if (url === undefined) return;
   const options = { timeoutMs: NOTIFY_TIMEOUT_MS, signal: ctx.stop.signal };
-  ctx.peers.requestUrl(url, self, { kind: "updateConfig", links: [link] }, options).catch(() => undefined);
+  ctx.peers
+    .requestUrl(url, self, { kind: "updateConfig", links: [link] }, options)
+    .catch((error: unknown) => ctx.logFailure("this replica's own address did not receive the new link", error));
 }
 
 async function notifyPeer(ctx: Context, peer: ReplicaId, link: ChainLink): Promise<void> {
@@ -330,7 +332,8 @@ async function notifyPeer(ctx: Context, peer: ReplicaId, link: ChainLink): Promi
     );
     if (!ctx.health.recordReply(peer, response, ctx.clock.monotonicMs() - startMs)) return;
     if (response.header.epoch > link.epoch) await fetchChain(ctx, peer);
-  } catch {
+  } catch (error) {
     // The peer learns of the link once it is back: every sync has the newest epoch.
+    ctx.logFailure("a member could not be notified of the new link", error, { peer });
   }
 }

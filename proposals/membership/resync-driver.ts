@@ -88,7 +88,8 @@ async function transfer(ctx: Context, driver: Driver, { source, from, discarded 
       if ((await update(ctx, () => ({ driver: ctx.processName, source, cursor }))) === null)
         return { kind: "failed", problem: "another server has taken it over" };
     } catch (error) {
-      ctx.fatal(error);
+      ctx.stopIfInvariantViolated(error);
+      ctx.logFailure("a page of the snapshot could not be transferred", error, { peer: source });
       // Without another source to start from, discarding the pages gains nothing.
       if (peersAhead(ctx, discarded).length === 0) break;
       const nowMs = ctx.clock.monotonicMs();

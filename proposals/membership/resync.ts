@@ -123,9 +123,7 @@ function learnIdOf({ epoch, from }: Discarded): string {
 
 /** Reports this replica's status to the coordinator, which only displays it. So a failure is harmless. */
 function report(ctx: Context, discarded: Discarded): void {
-  reportStatus(ctx, learnIdOf(discarded)).catch((error) =>
-    ctx.log.debug({ error: String(error) }, "the coordinator could not be notified of the resync"),
-  );
+  reportStatus(ctx, learnIdOf(discarded)).catch((error) => ctx.logFailure("the coordinator could not be notified of the resync", error));
 }
 
 /** The replicas whose data was correct, followed by the current voters in case those are lost by now. */

@@ -2,8 +2,10 @@
  * Runs the read barrier for all keys periodically, so that this process knows how stale its store can be (PROPOSAL 61c). One loop serves
  * reads with a bounded age and watches with progress events, and runs only while there are any.
  */
+
 import type { Epoch } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
+import { type Failures, stopOrLog } from "../core/failures.ts";
 import type { Clock } from "../ports.ts";
 
 const TICK_MS = 100;
@@ -37,12 +39,12 @@ export type PeriodicBarrier = {
   subscribe(listener: (beganMs: number) => void): () => void;
 };
 
-type Dependencies = Pick<Context, "clock" | "identity" | "votingGuard" | "stop" | "fatal"> & {
+type Dependencies = Pick<Context, "clock" | "identity" | "votingGuard" | "stop" | keyof Failures> & {
   /** PROPOSAL 61b for the empty prefix. */
   readonly awaitAllWrites: (timeoutMs: number) => Promise<void>;
 };
 
-export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fatal, awaitAllWrites }: Dependencies): PeriodicBarrier {
+export function createPeriodicBarrier({ clock, identity, votingGuard, stop, awaitAllWrites, ...failures }: Dependencies): PeriodicBarrier {
   const listeners = new Set<(beganMs: number) => void>();
   /** For each period, the monotonic time until which reads need it. */
   const demandUntilMs = new Map<number, number>();
@@ -80,7 +82,7 @@ export function createPeriodicBarrier({ clock, identity, votingGuard, stop, fata
       if (ticks >= periodTicks && inFlight < IN_FLIGHT_MAX) {
         ticks = 0;
         // A barrier fails without a quorum. The previous one then grows old, which is all that readers need to know.
-        runBarrier().catch(fatal);
+        runBarrier().catch(stopOrLog(failures, "a periodic read barrier failed"));
       }
       await clock.sleep(TICK_MS, stop.signal);
     }

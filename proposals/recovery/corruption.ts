@@ -65,7 +65,10 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     // Another process that had the record in its cache may have written it again, or deleted it.
     const isIntact = await ctx.store.read(ref.kind, [ref.id]).then(
       () => true,
-      () => false,
+      (error: unknown) => {
+        if (!(error instanceof CorruptRecord)) ctx.logFailure("a corrupt record could not be read again", error);
+        return false;
+      },
     );
     if (isIntact) ctx.votingGuard.markRepaired(name);
     else if (ref.kind === "previous") await resetPrevious(ctx);
@@ -75,7 +78,10 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     for (const peer of replicationPeers(ctx)) {
       const { reply } = await ctx.peers
         .request(peer, { kind: "kvGet", key: ref.id as Key }, { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal })
-        .catch(() => ({ reply: null }));
+        .catch((error: unknown) => {
+          ctx.logFailure("a peer did not send its copy of a corrupt key", error, { peer });
+          return { reply: null };
+        });
       if (reply?.kind !== "kvValue") continue;
       const { kind: _, ...state } = reply;
       if (!(await ctx.store.repair(ref, state))) continue;

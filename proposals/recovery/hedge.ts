@@ -2,12 +2,14 @@
  * Hedging (PROPOSAL 72 to 76). Once an instance has blocked execution or a read for longer than a healthy owner needs, this process fetches
  * it from another voter and recovers it, without waiting for the failure detector.
  */
+
 import { frontierSlot } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { InstanceId, InstanceRecord, ReplicaId, Slot } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { busyMs } from "../core/batch-delay.ts";
 import { type Context, currentLink, respondedSince, suspected } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { beyondMs } from "../core/quorum-call.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { healthyRoundTripMs, otherVoters, roundTripMs, slowQuorumMs } from "../core/round-trips.ts";
@@ -189,7 +191,7 @@ async function readUndecided(ctx: Context, ids: readonly InstanceId[]): Promise<
   for await (const [id, record] of readInstances(ctx, ids)) if (record?.phase !== "committed") records.set(id, record);
   const committed = ids.filter((id) => !records.has(id));
   for (const id of committed) ctx.blocked.clearUrgent(id);
-  executeBlockedOn(ctx, ...committed).catch(ctx.fatal);
+  executeBlockedOn(ctx, ...committed).catch(stopOrLog(ctx, "execution failed for now; the sweep will retry"));
   return records;
 }
 

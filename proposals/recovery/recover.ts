@@ -10,7 +10,6 @@ import { type Candidate, concludeRecover, concludeValidate, concludeWaiting, typ
 import type { Ballot, Deps, Epoch, InstanceId, InstanceRecord, ReplicaId, Value } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import { applyStep, type Context, suspected, votersOf } from "../core/context.ts";
-import { about } from "../core/log-subject.ts";
 import { beyondMs, quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
 import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
@@ -67,8 +66,8 @@ export function createRecoverer(ctx: Context, schedule: RecoverySchedule, relay:
     if (current !== undefined) return current;
     const started = recoverOnce(ctx, state, id, kind === "hedge")
       .catch((error) => {
-        ctx.fatal(error);
-        about(ctx.log, { instance: id }).debug({ error: String(error) }, "the recovery failed; it is tried again");
+        ctx.stopIfInvariantViolated(error);
+        ctx.logFailure("the recovery failed; it is tried again", error, { instance: id });
       })
       .finally(() => running.delete(id));
     running.set(id, started);

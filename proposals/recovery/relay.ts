@@ -1,9 +1,11 @@
 /** Relays the owner's PreAccept ahead of Recover, so that rules k and l find enough votes to finish the write. PROPOSAL 28a. */
+
 import { ownerOf } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { InstanceId, InstanceRecord, ReplicaId } from "../../protocol/types.ts";
 import { valueWeight } from "../../protocol/wire/weight.ts";
 import type { Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { timeFor } from "../core/quorum-call.ts";
 import type { MedianClock } from "../sync/median-clock.ts";
 import { isClosing } from "../write/refusals.ts";
@@ -38,7 +40,9 @@ export function createRelay(ctx: Context, medianClock: MedianClock): Relay {
       for (const to of voters) {
         if (to === self || to === ownerOf(id)) continue;
         // The reply to Recover has the vote.
-        ctx.peers.request(to, { kind: "preAccept", epoch, id, payload, deps }, options).catch((error) => ctx.fatal(error));
+        ctx.peers
+          .request(to, { kind: "preAccept", epoch, id, payload, deps }, options)
+          .catch(stopOrLog(ctx, "a pre-accept could not be relayed"));
       }
     },
     track(id, transaction) {

@@ -2,9 +2,11 @@
  * Contention backoff (PROPOSAL 77). Servers that share a replica can abort each other's transactions faster than they commit them. They
  * then leave the replica to the first of them for a while, since one writer has no conflicts.
  */
+
 import { frontierWithin } from "../../protocol/frontier.ts";
 import type { PeerRequest } from "../../protocol/messages.ts";
 import type { Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { ownStatus } from "../core/identity.ts";
 import type { ProcessHeartbeats } from "../core/processes.ts";
 import { refreshProgress } from "../execution/progress.ts";
@@ -99,7 +101,9 @@ async function awaitEnd(
     await clock.sleep(limits.syncEveryMs, stop.signal);
     if (stop.signal.aborted) return "it is stopping";
     const readMs = clock.monotonicMs();
-    await Promise.all([refreshProgress(ctx), refreshProcesses()]).catch(ctx.fatal);
+    await Promise.all([refreshProgress(ctx), refreshProcesses()]).catch(
+      stopOrLog(ctx, "the progress of the other servers could not be read"),
+    );
     const nowMs = clock.monotonicMs();
     if (!frontierWithin(progress.executed, advanced.executed)) advanced = { executed: progress.executed, atMs: nowMs };
     for (const [vote, { firstMs }] of refusals.counts) if (nowMs - firstMs > limits.backoffIdleMs) refusals.counts.delete(vote);

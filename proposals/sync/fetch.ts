@@ -115,8 +115,8 @@ async function unlessBusy(ctx: Context, fetching: Fetching, peer: ReplicaId, wal
   try {
     await walk();
   } catch (error) {
-    ctx.fatal(error);
-    ctx.log.debug({ error: String(error) }, "fetching missing instances failed; it is tried again");
+    ctx.stopIfInvariantViolated(error);
+    ctx.logFailure("fetching missing instances failed; it is tried again", error);
   } finally {
     from.delete(peer);
   }
@@ -238,7 +238,8 @@ async function requestPage(
     count = page.length === 0 ? 4 * requested.length : Math.floor((ctx.limits.fetchBytesMax * page.length) / bytes);
     return page;
   } catch (error) {
-    ctx.fatal(error);
+    ctx.stopIfInvariantViolated(error);
+    ctx.logFailure("no reply to a fetch", error, { peer });
     fetching.tookMs.delete(peer);
     return null;
   } finally {

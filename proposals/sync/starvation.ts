@@ -1,5 +1,7 @@
 /** Detects that the servers of this replica starve each other with conflicting transactions (PROPOSAL 77a). */
+
 import type { Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { Retrying } from "../ports.ts";
 import { whyNotServing } from "./catch-up.ts";
@@ -19,7 +21,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
 
   async function isReadSlow(): Promise<boolean> {
     const dueMs = clock.monotonicMs() + limits.starvedReadMs;
-    await refreshProgress(ctx).catch(ctx.fatal);
+    await refreshProgress(ctx).catch(stopOrLog(ctx, "the read that measures the store's latency failed"));
     return clock.monotonicMs() >= dueMs && clock.busyShare() <= limits.pauseFromShare;
   }
 

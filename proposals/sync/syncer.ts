@@ -9,7 +9,6 @@ import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
 import { fetchChain } from "../core/chain.ts";
 import { type Context, replicationPeers } from "../core/context.ts";
 import { REMOVED, UNKNOWN } from "../core/health.ts";
-import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { PeerRefused } from "../ports.ts";
 import { within } from "../timers.ts";
@@ -64,7 +63,7 @@ async function syncRound(ctx: Context, state: State): Promise<void> {
 function keepAlive<T>(ctx: Context, state: State, operation: Promise<T>): Promise<T> {
   const dueMs = ctx.clock.monotonicMs() + ctx.limits.syncEveryMs / 2;
   // The caller handles a failure.
-  operation.then(() => ctx.clock.monotonicMs() > dueMs && syncWithAll(ctx, state), ctx.fatal);
+  operation.then(() => ctx.clock.monotonicMs() > dueMs && syncWithAll(ctx, state), ctx.stopIfInvariantViolated);
   return operation;
 }
 
@@ -103,13 +102,13 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     if (reply.chainEpoch < newest && reply.chainEpoch === before) await sendLinks(ctx, peer, reply.chainEpoch);
     if (reply.chainEpoch > newest) await fetchChain(ctx, peer);
   } catch (error) {
-    ctx.fatal(error);
+    ctx.stopIfInvariantViolated(error);
     if (error instanceof PeerRefused && error.wallMs !== null)
       state.clockOffsets.record(peer, error.wallMs, ctx.clock.monotonicMs() - startMs);
     // A 5xx status may come from a proxy whose server is down.
     if (error instanceof PeerRefused && error.status < 500) ctx.health.recordRefusal(peer, error.message);
     if (!ctx.stop.signal.aborted) ctx.health.recordFailure(peer, (error as Error).message);
-    about(ctx.log, { peer }).debug({ error: String(error) }, "no reply to sync");
+    ctx.logFailure("no reply to sync", error, { peer });
   } finally {
     state.pending.delete(peer);
   }

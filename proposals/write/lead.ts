@@ -37,7 +37,7 @@ export async function leadOrLeave(ctx: Context, contention: Contention, own: Sub
   try {
     await lead(ctx, contention, own);
   } catch (error) {
-    ctx.fatal(error);
+    ctx.stopIfInvariantViolated(error);
     about(ctx.log, { instance: own.id, epoch: own.epoch }).warn({ error: String(error) }, "leading failed; recovery will finish it");
   } finally {
     ctx.inFlight.stopLeading(own.id);

@@ -1,4 +1,5 @@
 /** Writes client requests as the durable pre-accept of one instance (PROPOSAL 9 to 11 and 66 to 68). */
+
 import { submit } from "../../protocol/acceptor.ts";
 import { unreachable } from "../../protocol/assert.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
@@ -6,6 +7,7 @@ import { ownerOf } from "../../protocol/ids.ts";
 import { getInstance, putInstance } from "../../protocol/instance.ts";
 import type { Deps, Entry, InstanceId, Payload } from "../../protocol/types.ts";
 import { applyWrites, type Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { touchedBy } from "../execution/touched.ts";
@@ -76,7 +78,7 @@ export async function submitBatch(
       await ctx.clock.sleep(Math.min(20, left), ctx.stop.signal);
       // Another process of this replica may have activated the next epoch, which the next sync would reveal only half a second later. If
       // the store is unreachable, the loop retries.
-      await loadIdentity(ctx).catch(ctx.fatal);
+      await loadIdentity(ctx).catch(stopOrLog(ctx, "the active epoch could not be read"));
       continue;
     }
     // Step 72a: this replica's replies would name the instance, and block the others until they have recovered it.

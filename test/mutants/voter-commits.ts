@@ -29,7 +29,7 @@ export const voterCommits: readonly Mutant[] = [
     "24a: the voter commits but does not execute",
     HANDLER,
     COMMIT,
-    "if (implied !== null) void ctx.store.transact((tx) => applyWrites(tx, stepAcceptor(tx, implied, ctx.limits).writes)).catch(ctx.fatal);",
+    "if (implied !== null) void ctx.store.transact((tx) => applyWrites(tx, stepAcceptor(tx, implied, ctx.limits).writes)).catch(ctx.stopIfInvariantViolated);",
     "T40",
   ),
   mutant(
