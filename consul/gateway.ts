@@ -58,15 +58,15 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
     connectionTimeout: IDLE_TIMEOUT_MS,
     return503OnClosing: false,
   });
-  const epoxy = connect(options.client, ports);
+  const epoxy = connect(options.client, ports, log);
   const changes = createChanges(epoxy, log);
   const index = createLockIndex(epoxy, changes);
   const reaper = createReaper(epoxy, changes, index, log);
-  const queries = createQueries(epoxy, changes, capacity.blockedQueries);
+  const queries = createQueries(epoxy, changes, capacity.blockedQueries, log);
   const { registry, onFence } = addMetrics(app, { changes, queries, index });
   const deps: RouteDeps = {
     ...{ epoxy, changes, queries, datacenter, node },
-    sessions: createSessions({ epoxy, changes, index, reaper }, capacity.sessions),
+    sessions: createSessions({ epoxy, changes, index, reaper, log }, capacity.sessions),
     ...createReads(epoxy, changes, index, createSnapshots(epoxy, changes, onFence)),
     authenticate: createAuthenticator(app, createTokenCache(epoxy, changes), anonymous),
   };

@@ -1,7 +1,14 @@
 /** Calls activities until they succeed, and reports the last error to where people see it. */
 
 import { ApplicationFailure, RetryState, TimeoutFailure } from "@temporalio/common";
-import { ActivityCancellationType, ActivityFailure, type ActivityOptions, isCancellation, proxyActivities } from "@temporalio/workflow";
+import {
+  ActivityCancellationType,
+  ActivityFailure,
+  type ActivityOptions,
+  isCancellation,
+  log,
+  proxyActivities,
+} from "@temporalio/workflow";
 import type { Activities } from "../activities/index.ts";
 import type { Timing } from "./messages.ts";
 
@@ -88,12 +95,13 @@ function shortened(summary: string): string {
   return characters.length > SUMMARY_CHARACTERS_MAX ? `${characters.slice(0, SUMMARY_CHARACTERS_MAX - 1).join("")}…` : summary;
 }
 
-/** Runs an activity that nothing depends on, with at most two attempts. Its failure is ignored. */
+/** Runs an activity that nothing depends on, with at most two attempts. Its failure is only logged. */
 export async function tryBriefly(clusterId: string, summary: string, run: (activities: Activities) => Promise<void>): Promise<void> {
   try {
     await run(activitiesFor(clusterId, { ...OPTIONS.query, scheduleToCloseTimeout: "10 seconds", retry: { maximumAttempts: 2 }, summary }));
   } catch (error) {
     if (isCancellation(error) || !(error instanceof ActivityFailure)) throw error;
+    log.info("a step failed, and is left out", { step: summary, error: describe(error).message });
   }
 }
 

@@ -10,6 +10,7 @@ import { type Call, jsonWith } from "../../epoxy-client/src/transport/outcome.ts
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import type { SessionView } from "../../server/console/session-view.ts";
+import type { FailureLog } from "../../server/telemetry/dropped-errors.ts";
 import { SESSIONS, type Stored, sizeOf } from "../rules/records.ts";
 import { createBudget, type Reservation } from "./budget.ts";
 import { createQuorum, type Quorum } from "./quorum.ts";
@@ -46,12 +47,12 @@ export type Epoxy = {
   permissionsOf(token: string | null, timeoutMs: number): Promise<Pick<SessionView, "permissions" | "tokenName">>;
 };
 
-export function connect(options: ClientOptions<Credential>, ports: Ports): Epoxy {
+export function connect(options: ClientOptions<Credential>, ports: Ports, log: FailureLog): Epoxy {
   const { client, transport } = assembleWithTransport({ ...options, timeoutMs: TIMEOUT_MS }, ports);
   const get = <T extends object>(path: string, field: keyof T & string, timeoutMs?: number): Call<T> => {
     return { method: "GET", path, effect: "read", timeoutMs, take: jsonWith<T>(field) };
   };
-  const quorum = createQuorum(transport);
+  const quorum = createQuorum(transport, log);
   const transports = { linearizable: transport, local: localTransport(transport, quorum) };
   const needsOf = (read: ReadMode) => (read === "local" ? "bounded" : "shared");
   /** It is constant in a cluster, and the client refuses any other cluster. */

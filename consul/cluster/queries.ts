@@ -1,4 +1,5 @@
 /** Blocking queries (spec/CONSUL.md steps 9 and 10). */
+import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
 import { Refusal } from "../rules/refusal.ts";
 import type { Changes } from "./changes.ts";
 import type { Epoxy, ReadMode } from "./epoxy.ts";
@@ -34,7 +35,7 @@ export type Queries = {
 /** A query's check of its index. `woken` is aborted by a change in its range, and `refuted` if the read does not confirm the index. */
 type Check = { readonly woken: AbortSignal; readonly refuted: AbortController };
 
-export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, blockedMax: number): Queries {
+export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, blockedMax: number, log: FailureLog): Queries {
   const draining = new AbortController();
   const batches = new Map<string, Promise<Result>>();
   /** The latest check among equal queries with the same index, while its query is subscribed. */
@@ -59,7 +60,9 @@ export function createQueries({ runtime, quorum }: Epoxy, changes: Changes, bloc
     if (!isStale) return confirm();
     const local = await readShared(query, "local");
     if (local.index > index) return local;
-    return changes.isFresh() ? confirm().catch(() => "unconfirmed" as const) : "unconfirmed";
+    return changes.isFresh()
+      ? confirm().catch(logAndReturn(log, "a stale result could not be confirmed", "unconfirmed" as const))
+      : "unconfirmed";
   }
 
   /** @returns null if nothing changed in time */

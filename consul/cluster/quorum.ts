@@ -6,6 +6,7 @@ import { pinnedTo } from "../../epoxy-client/src/transport/endpoints.ts";
 import { jsonWith, mostInformative } from "../../epoxy-client/src/transport/outcome.ts";
 import { call, type Transport } from "../../epoxy-client/src/transport/transport.ts";
 import { CONSUL_PREFIX } from "../../input/consul-value.ts";
+import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
 import { Refusal } from "../rules/refusal.ts";
 
 /** Rounds are counted instead of time, so that a pause of the gateway costs only one. The first two have timed out by then. */
@@ -33,7 +34,7 @@ export type Quorum = {
   unlessSuspected<T>(read: () => Promise<T>): Promise<T>;
 };
 
-export function createQuorum(transport: Transport): Quorum {
+export function createQuorum(transport: Transport, log: FailureLog): Quorum {
   const { endpoints } = transport;
   /** The function that rejects each read, and the condition for that. */
   const inFlight = new Map<(error: Error) => void, () => boolean>();
@@ -57,7 +58,7 @@ export function createQuorum(transport: Transport): Quorum {
       // After a long partition, the client's own backoff would keep this endpoint demoted for many seconds.
       await endpoints.recheck(url);
     } catch (error) {
-      if (!(error instanceof RequestError)) return;
+      if (!(error instanceof RequestError)) return logAndReturn(log, "the probe of an endpoint failed", undefined)(error);
       // A server that sheds the probe may serve other reads.
       if (error.status === 429) confirm();
       else failures.set(url, error);

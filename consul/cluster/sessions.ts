@@ -1,4 +1,5 @@
 /** A session is a record that is attached to a lease, and it ends when that record is deleted (spec/CONSUL.md step 11). */
+import { type FailureLog, logAndReturn } from "../../server/telemetry/dropped-errors.ts";
 import type { NewSession } from "../rules/bodies.ts";
 import { asUuid, SESSIONS, type Stored } from "../rules/records.ts";
 import { Refusal } from "../rules/refusal.ts";
@@ -17,9 +18,15 @@ export type Sessions = {
   destroy(record: Stored): Promise<void>;
 };
 
-type Dependencies = { readonly epoxy: Epoxy; readonly changes: Changes; readonly index: LockIndex; readonly reaper: Reaper };
+type Dependencies = {
+  readonly epoxy: Epoxy;
+  readonly changes: Changes;
+  readonly index: LockIndex;
+  readonly reaper: Reaper;
+  readonly log: FailureLog;
+};
 
-export function createSessions({ epoxy, changes, index, reaper }: Dependencies, sessionsMax: number): Sessions {
+export function createSessions({ epoxy, changes, index, reaper, log }: Dependencies, sessionsMax: number): Sessions {
   const { client, runtime } = epoxy;
   let creating = 0;
   const read = async (key: string, mode: ReadMode) => (await epoxy.read([key], mode)).find(({ value }) => value !== null) ?? null;
@@ -63,7 +70,11 @@ export function createSessions({ epoxy, changes, index, reaper }: Dependencies, 
         const { results } = await client.checkAndSet(key, { expectNoneOf: [null] }, null);
         if (results[0]?.ok !== true) delivered.abort();
         // The session has ended. If these fail, a reaper releases its locks, and its lease expires.
-        await Promise.allSettled([releaseLocks(key.slice(SESSIONS.length), delivered.signal), lease && client.revokeLease(lease)]);
+        const report = logAndReturn(log, "the locks or the lease of a destroyed session could not be released", null);
+        await Promise.all([
+          releaseLocks(key.slice(SESSIONS.length), delivered.signal).catch(report),
+          lease && client.revokeLease(lease).catch(report),
+        ]);
       } finally {
         unsubscribe();
       }

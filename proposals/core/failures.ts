@@ -31,8 +31,12 @@ export function stopOrLog(failures: Failures, message: string): (error: unknown)
   };
 }
 
+/** The peer client and the stores wrap whatever they catch, which includes our own bugs. */
+export function isBug(error: unknown): boolean {
+  return error instanceof Error && [error, error.cause].some((each) => each instanceof TypeError || each instanceof ReferenceError);
+}
+
 function isExpected(error: unknown): boolean {
-  // The peer client and the stores wrap whatever they catch, which includes our own bugs.
-  if (error instanceof Error && (error.cause instanceof TypeError || error.cause instanceof ReferenceError)) return false;
+  if (isBug(error)) return false;
   return error instanceof EpoxyError ? error.code !== "internal" : error instanceof PeerUnreachable || error instanceof StoreInDoubt;
 }

@@ -30,6 +30,7 @@ export function createReserve(backend: Pick<Backend, "quota">): Reserve {
   let pending: Promise<Room | null> | null = null;
 
   async function measure(): Promise<Room | null> {
+    // The transaction is sent without a measurement, and reports the failure of the store itself.
     const quota = await backend.quota?.().catch(() => undefined);
     pending = null;
     if (quota === undefined) return null;

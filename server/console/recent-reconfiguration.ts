@@ -1,6 +1,8 @@
 /** Caches the coordinator's state for the console, which polls. Temporal Cloud bills each query. */
+
 import { within } from "../../proposals/timers.ts";
 import type { AppDeps, ReconfigurationView } from "../http/app-deps.ts";
+import { logAndReturn } from "../telemetry/dropped-errors.ts";
 
 /** A change that was submitted elsewhere and has not altered the members yet is shown this much later at most. */
 const CACHED_MS = 10_000;
@@ -16,11 +18,12 @@ export function cacheUnlessChanging({
   replica,
   clock,
   reconfiguration,
-}: Pick<AppDeps, "replica" | "clock" | "reconfiguration">): GetReconfiguration {
+  log,
+}: Pick<AppDeps, "replica" | "clock" | "reconfiguration" | "log">): GetReconfiguration {
   let cached: { readonly view: Promise<View>; readonly configuration: string; readonly untilMs: number } | null = null;
   let isChanging = false;
   const query = async (): Promise<View> => {
-    const view = await reconfiguration().catch(() => null);
+    const view = await reconfiguration().catch(logAndReturn(log, "the coordinator could not be queried", null));
     if (view !== null) isChanging = view.phase !== "settled";
     return view;
   };

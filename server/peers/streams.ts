@@ -143,6 +143,7 @@ export function createStreams(deps: StreamDeps): Streams {
     },
     close() {
       for (const socket of connections) socket.destroy();
+      // The pool is no longer used, and its requests get their own errors.
       void pool.destroy().catch(() => {});
     },
   };

@@ -6,6 +6,7 @@ import type { StoreWarning } from "../../proposals/store/database.ts";
 import { within } from "../../proposals/timers.ts";
 import type { Member } from "../../protocol/types.ts";
 import { systemClock } from "../clock.ts";
+import { logAndReturn } from "../telemetry/dropped-errors.ts";
 
 const EVERY_MS = 5_000;
 /** How long a lease request waits for the first response of a peer. */
@@ -69,7 +70,7 @@ export function createPermissions({ log, database, check, report, leaseProblemAt
       return members.flatMap(({ id }) => peerProblems.get(id) ?? []).join(" ") || null;
     },
     async checkOwn() {
-      const found = await check().catch(() => own);
+      const found = await check().catch(logAndReturn(log, "the permissions in the store could not be checked", own));
       for (const { text } of found) if (!own.some((known) => known.text === text)) log.warn({}, text);
       if (found.length === 0 && own.length > 0) log.info({}, RESOLVED[database]);
       own = found;

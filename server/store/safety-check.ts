@@ -3,9 +3,11 @@
  * refreshes both for as long as the process runs. A check that cannot run leaves the previous result in effect, so an error never lifts a
  * suspension.
  */
+
 import type { Advisory, DatabaseName } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { systemClock } from "../clock.ts";
+import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import type { createLogger } from "../telemetry/log.ts";
 
 const EVERY_MS = 5_000;
@@ -27,6 +29,7 @@ export type SafetyCheck = {
   advisories(): readonly Advisory[];
   /** Logs each advisory when it appears. */
   recordAdvisories(found: readonly Advisory[]): void;
+  onAdvisoriesFailed(error: unknown): void;
   /** The checks whose last run failed although the store is reachable, each with its cause. The previous result stays in effect. */
   failures(): string[];
   /** Runs a check, and records whether it could run. @throws as `check` */
@@ -43,6 +46,7 @@ export function createSafetyCheck(
   let advisories: readonly Advisory[] = [];
   const failures = new Map<Subject, string>();
   return {
+    onAdvisoriesFailed: logAndReturn(log, "the advisories of the store could not be checked", undefined),
     whyUnsafe: () => whyUnsafe,
     recordDurability(problems) {
       const found = problems.length === 0 ? null : problems.join(" ");
@@ -92,6 +96,6 @@ export async function keepChecking(safetyCheck: SafetyCheck, store: DatabaseStor
     // `run` has reported a failure.
     await safetyCheck.run("durability", store, store.checkDurability).then(safetyCheck.recordDurability, () => undefined);
     await safetyCheck.run("capacity", store, store.checkCapacity).then(safetyCheck.recordCapacity, () => undefined);
-    await store.checkAdvisories?.().then(safetyCheck.recordAdvisories, () => undefined);
+    await store.checkAdvisories?.().then(safetyCheck.recordAdvisories, safetyCheck.onAdvisoriesFailed);
   }
 }

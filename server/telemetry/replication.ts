@@ -1,7 +1,9 @@
 /** Derives the progress of lagging members, of a snapshot and of the log's growth from periodic reports of the replica. */
+
 import type { PeerHealth, ReplicaReport } from "../../proposals/api.ts";
-import type { Clock, Store } from "../../proposals/ports.ts";
+import type { Clock, Logger, Store } from "../../proposals/ports.ts";
 import type { StopSignal } from "../../proposals/stop.ts";
+import { logAndReturn } from "./dropped-errors.ts";
 
 const EVERY_MS = 5_000;
 /** Rates are means over this many intervals. */
@@ -40,13 +42,14 @@ type Sample = Pick<ReplicaReport, "epoch" | "executed" | "log"> & {
 };
 type Deps = {
   readonly clock: Clock;
+  readonly log: Logger;
   readonly signal: StopSignal;
   readonly report: () => ReplicaReport;
   readonly store: Pick<Store, "summary">;
 };
 
 /** Samples until the signal is aborted. @returns a function that reads the last result, or null before the first */
-export function trackReplication({ clock, signal, report, store }: Deps, everyMs = EVERY_MS): () => Replication | null {
+export function trackReplication({ clock, log, signal, report, store }: Deps, everyMs = EVERY_MS): () => Replication | null {
   const samples: Sample[] = [];
   const repeat = async () => {
     let records: number | null = null;
@@ -56,7 +59,7 @@ export function trackReplication({ clock, signal, report, store }: Deps, everyMs
       const [now, atMs, previous] = [report(), clock.monotonicMs(), samples.at(-1)];
       const isReceiving = receivesSnapshot(now);
       if (round % COUNT_ROUNDS === 0 || isReceiving || previous?.isReceiving || now.peers.some(receivesSnapshot))
-        records = (await store.summary().catch(() => null))?.records ?? null;
+        records = (await store.summary().catch(logAndReturn(log, "the records of the store could not be counted", null)))?.records ?? null;
       samples.push({
         atMs,
         epoch: now.epoch,

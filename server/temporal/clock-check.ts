@@ -2,19 +2,23 @@
  * Checks the clock before a cluster is bootstrapped. There are no other voters to compare with yet, so it is compared with Temporal's
  * clock: spec/KEYS.md, "The first hour".
  */
+
 import { randomUUID } from "node:crypto";
 import { Connection } from "@temporalio/client";
 import type { Clock, Logger } from "../../proposals/ports.ts";
 import { within } from "../../proposals/timers.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
+import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import { connectionSettings, type TemporalSettings } from "./connection.ts";
 
 const TIMEOUT_MS = 2_000;
 
 /** @throws EpoxyError badRequest when this machine's clock and Temporal's differ, since one of them is wrong then */
 export async function refuseWrongClock(settings: TemporalSettings, clock: Clock, log: Logger): Promise<void> {
-  const otherMs = await within(clock, TIMEOUT_MS, temporalTime(settings)).catch(() => null);
+  const otherMs = await within(clock, TIMEOUT_MS, temporalTime(settings, log)).catch(
+    logAndReturn(log, "the time of Temporal could not be read", null),
+  );
   const ownMs = clock.wallMs();
   if (otherMs === null)
     return log.warn(
@@ -30,7 +34,7 @@ export async function refuseWrongClock(settings: TemporalSettings, clock: Clock,
 }
 
 /** Temporal has no call for its time, but reports when a workflow has started. So this starts one that no worker takes, and deletes it. */
-async function temporalTime(settings: TemporalSettings): Promise<number> {
+async function temporalTime(settings: TemporalSettings, log: Logger): Promise<number> {
   const { connection: options, namespace } = connectionSettings(settings);
   const connection = Connection.lazy({ ...options, metadata: { ...options.metadata, "temporal-namespace": namespace } });
   try {
@@ -46,7 +50,9 @@ async function temporalTime(settings: TemporalSettings): Promise<number> {
     });
     const workflowExecution = { workflowId, runId };
     const { workflowExecutionInfo } = await workflowService.describeWorkflowExecution({ namespace, execution: workflowExecution });
-    await workflowService.deleteWorkflowExecution({ namespace, workflowExecution }).catch(() => {});
+    await workflowService
+      .deleteWorkflowExecution({ namespace, workflowExecution })
+      .catch(logAndReturn(log, "the workflow of the clock check could not be deleted", null));
     const startTime = workflowExecutionInfo?.startTime;
     if (startTime?.seconds == null) throw new Error("Temporal gave no start time of the workflow");
     return Number(startTime.seconds) * 1_000 + (startTime.nanos ?? 0) / 1e6;

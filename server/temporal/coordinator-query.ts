@@ -42,6 +42,7 @@ export function createCoordinatorQuery(
 /** null if it is not known. That includes a workflow task in flight, during which Temporal buffers signals outside the history. */
 async function historyVersion(client: Client, cluster: string): Promise<string | null> {
   const handle = client.workflow.getHandle(messages.coordinatorWorkflowId(cluster));
+  // The query that follows meets the same failure, and reports it.
   const run = await handle.describe().catch(() => null);
   return run === null || run.raw.pendingWorkflowTask != null ? null : `${run.runId}/${run.historyLength}`;
 }

@@ -134,6 +134,7 @@ async function noResponseError(
 ): Promise<EpoxyError> {
   const description = describeTemporalError(error, open.address);
   if (!mayBeAccepted) return unreachableError(isTransient(error) ? await whyUnresponsive(open, cluster, id) : description, error);
+  // This only adds a detail to the error that is returned.
   const why = grpcCode(error) === GRPC.unavailable ? description : await whyTaskFails(open, cluster).catch(() => null);
   const message = `the coordinator did not respond, and may still make this change (${name}): check the members before you retry`;
   return new EpoxyError("outcomeUnknown", why === null ? message : `${message}. ${why}`, {}, { cause: error });

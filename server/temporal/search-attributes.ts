@@ -1,7 +1,9 @@
 /** Creates the search attributes that the workflows set. While Temporal lacks one, every workflow task that sets it fails. */
+
 import { Connection } from "@temporalio/client";
 import type { Logger } from "../../proposals/ports.ts";
 import { searchAttributeArguments, searchAttributes } from "../../workflows/search-attributes.ts";
+import { logAndReturn } from "../telemetry/dropped-errors.ts";
 import { type connectionSettings, GRPC, grpcCode } from "./connection.ts";
 
 const SETUP_MS = 5_000;
@@ -48,7 +50,9 @@ export async function registerSearchAttributes(
 ): Promise<void> {
   const connection = await Connection.connect(options);
   try {
-    const missing = await missingSearchAttributes(connection, namespace).catch(() => null);
+    const missing = await missingSearchAttributes(connection, namespace).catch(
+      logAndReturn(log, "the search attributes could not be listed", null),
+    );
     if (missing?.length !== 0) await create(connection, namespace, missing, log);
   } finally {
     await connection.close();

@@ -21,7 +21,7 @@ async function observed(t: TestContext, options: Parameters<typeof formed>[1] = 
   const cluster = await formed(t, options);
   const trackers = [1, 2, 3].map((id) => {
     const { replica, store } = cluster.process(id);
-    return { id, replica, latest: trackReplication({ clock, signal: stop.signal, report: replica.report, store }, 1_000) };
+    return { id, replica, latest: trackReplication({ clock, log: noLog, signal: stop.signal, report: replica.report, store }, 1_000) };
   });
   const reports = () => trackers.map(({ id, replica, latest }) => ({ id, own: { peers: replica.report().peers, replication: latest() } }));
   const registry = new Registry();

@@ -58,6 +58,7 @@ export function createBatchWriter(link: Link, options: WriterOptions): BatchWrit
   return {
     commit(batch) {
       const done = previous.then(() => commit(batch));
+      // The caller gets the error.
       previous = done.catch(() => undefined);
       return done;
     },

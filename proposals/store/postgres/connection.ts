@@ -103,6 +103,7 @@ async function open(server: PostgresAddress["server"], ssl: Ssl, options: Connec
       if (!isIdle) return fail(null);
       // Without the protocol's Terminate message, the server logs an error.
       watchdog.stop();
+      // The connection has failed already, and its queries get that error.
       void client.end().catch(() => undefined);
       socket.unref();
       setTimeout(() => socket.destroy(), CLOSE_MS).unref();

@@ -142,6 +142,7 @@ async function recheck(session: Session, address: PostgresAddress, { storeId, ti
     // A correction by ALTER ROLE or ALTER DATABASE reaches only new connections.
     if (problems.length > 0) {
       const onNewConnection = connect(address, { timeoutMs }).then((fresh) => check(fresh.query).finally(fresh.close));
+      // If this fails, the problems that were found stand.
       if ((await onNewConnection.catch(() => problems)).length === 0) throw new Refusal(REFUSALS.settingsChanged);
     } else if (needsStandby) problems.push(...(await session.checkStandbyWait(query)));
     session.problems = problems;

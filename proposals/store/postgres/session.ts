@@ -77,6 +77,7 @@ export async function openSession(address: PostgresAddress, history: History, op
 function onDemand(open: (onFailure: () => void) => Promise<Connection>, opened: Set<Connection>): Query {
   let current: Promise<Connection> | null = null;
   const forget = () => {
+    // A connection that did not open has given its error to the query.
     void current?.then((connection) => opened.delete(connection)).catch(() => undefined);
     current = null;
   };
@@ -142,6 +143,7 @@ function createSession(parts: Parts): Session {
   let readsResume: Promise<unknown> = Promise.resolve();
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
     const done = writes.then(work);
+    // The caller gets the error.
     writes = done.catch(() => undefined);
     return done;
   };
@@ -149,6 +151,7 @@ function createSession(parts: Parts): Session {
   const withoutReads = (work: () => Promise<Row>): Promise<Row> => {
     if (dialect.engine !== "citus") return work();
     const done = readsResume.then(() => reader.query("SELECT 1")).then(work);
+    // The caller gets the error.
     readsResume = done.catch(() => undefined);
     return done;
   };

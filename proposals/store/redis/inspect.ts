@@ -31,6 +31,7 @@ export function inspectRedis(url: string, timeoutMs?: number): RedisInspector {
         return { isUsable: false, what, fix };
       }
     },
+    // A failure is the result here.
     isReady: async () => (await call("PING").catch(() => null)) === "PONG",
     usedBytes: async () => Number(/^used_memory:(\d+)/m.exec(`${await call("INFO", "memory")}`)?.[1] ?? 0),
   };

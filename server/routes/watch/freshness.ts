@@ -1,5 +1,7 @@
 /** Bounds the staleness of watches that request progress events, by the position of the change stream after each read barrier. */
+
 import type { AppDeps } from "../../http/app-deps.ts";
+import { logAndReturn } from "../../telemetry/dropped-errors.ts";
 
 /** Barriers are more frequent while reads with a bounded age need that. Watches get about one progress event a second. */
 const APART_MS_MIN = 900;
@@ -13,7 +15,7 @@ export type Freshness = {
   follow(): () => void;
 };
 
-export function createFreshness({ replica, store }: Pick<AppDeps, "replica" | "store">): Freshness {
+export function createFreshness({ replica, store, log }: Pick<AppDeps, "replica" | "store" | "log">): Freshness {
   let followers = 0;
   let unsubscribe = (): void => {};
   let latest: Mark | null = null;
@@ -23,8 +25,9 @@ export function createFreshness({ replica, store }: Pick<AppDeps, "replica" | "s
     lastRequestedMs = requestedMs;
     try {
       latest = { position: numberOf(await store.lastChange()), requestedMs };
-    } catch {
+    } catch (error) {
       // Without the store there is no new mark, and the followers see how old the last one is.
+      logAndReturn(log, "the position of the change stream could not be read", null)(error);
     }
   };
   return {
