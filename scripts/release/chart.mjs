@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { root, run } from "../setup/run.mjs";
 import { outputOf } from "../tools.mjs";
 import { hashOf } from "./files.mjs";
+import { manifestOf } from "./registry.mjs";
 
 /** @param {string} repository */
 const imageValues = (repository) => `\nimage:\n  repository: ${repository}\n`;
@@ -36,7 +37,7 @@ export async function chartUpload({ job, files, version, registry }, helm) {
     throw new Error(`the default image of ${files.chart} is not ${registry}/epoxy. Build and publish with the same --registry.`);
   }
   const name = `${registry}/charts/epoxy:${version}`;
-  const manifest = outputOf("skopeo", "inspect", "--raw", `docker://${name}`);
+  const manifest = manifestOf(name);
   return {
     name,
     found: manifest === null ? "nothing" : manifest.includes(await hashOf(files.chart)) ? "same" : "other",

@@ -3,6 +3,7 @@ import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { root, run } from "../setup/run.mjs";
 import { outputOf } from "../tools.mjs";
+import { manifestOf } from "./registry.mjs";
 
 /**
  * @typedef {import("../setup/run.mjs").Job} Job
@@ -81,7 +82,7 @@ export function imageUpload({ job, files, version, registry, architectures }, en
     parts.every(({ architecture, archive }) => configOf(architecture, `docker://${name}`) === configOf(architecture, archive));
   return {
     name,
-    found: outputOf("skopeo", "inspect", "--raw", `docker://${name}`) === null ? "nothing" : isSame() ? "same" : "other",
+    found: manifestOf(name) === null ? "nothing" : isSame() ? "same" : "other",
     async upload() {
       for (const { archive, tag } of parts) await run(job, ["skopeo", "copy", "--quiet", archive, `docker://${tag}`]);
       const tags = parts.map(({ tag }) => tag);

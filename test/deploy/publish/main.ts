@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { reportCounts } from "../../../scripts/counts.mjs";
+import { manifestOf } from "../../../scripts/release/registry.mjs";
 import { blocksOf, checkOutput, textOf } from "../../support/doc-blocks.ts";
 import { required } from "../chart/helm.ts";
 import { startWorkstation } from "./workstation.ts";
@@ -45,6 +46,10 @@ describe("a release", () => {
   test("is not published to another registry than its chart names", async () => {
     await assert.rejects(publish("release", "other"), /Build and publish with the same --registry/);
     await assert.rejects(at.run(`skopeo inspect --raw docker://${at.host}/other/epoxy:${version}`), /unknown/);
+  });
+
+  test("is not taken for unpublished if the registry does not respond", () => {
+    assert.throws(() => manifestOf(`127.0.0.1:${at.port + 99}/owner/epoxy:${version}`), /did not say whether/);
   });
 
   test("is published in a second attempt, after the first has failed at the npm registry", async () => {
