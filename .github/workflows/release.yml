@@ -16,7 +16,6 @@ concurrency:
 env:
   # The scripts change the owner to lower case.
   REGISTRY: ghcr.io/${{ github.repository_owner }}
-  NPM_REGISTRY: https://registry.npmjs.org
 
 # The runner has Buildah, Skopeo and Helm.
 jobs:
@@ -60,7 +59,6 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 24
-          registry-url: ${{ env.NPM_REGISTRY }}
       - uses: actions/download-artifact@v8
         with:
           name: release
@@ -71,9 +69,13 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: npm run release:publish -- --from "$RUNNER_TEMP/release" --registry "$REGISTRY" --npm-registry "$NPM_REGISTRY" --provenance
+      - name: Publish the image, the chart and the client
         env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+        run: |
+          npm_registry=$(npm config get registry)
+          npm config set "${npm_registry#https:}:_authToken" "$NPM_TOKEN"
+          npm run release:publish -- --from "$RUNNER_TEMP/release" --registry "$REGISTRY" --npm-registry "$npm_registry" --provenance
       # The release is a draft until it has all its files.
       - name: Create the GitHub release
         working-directory: ${{ runner.temp }}/release
