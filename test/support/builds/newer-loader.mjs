@@ -10,5 +10,7 @@ export async function load(url, context, nextLoad) {
   const [, module, extension] = found;
   if (module !== "format") return { format: "module", shortCircuit: true, source: versioned.replaceAll(".EXTENSION", `.${extension}`) };
   const loaded = await nextLoad(url, context);
-  return { ...loaded, source: `${loaded.source}`.replace(/\bnewest: ?(\d+)/, (_, newest) => `newest: ${Number(newest) + 1}`) };
+  const source = `${loaded.source}`.replace(/\bnewest: ?(?=Math\.max)/, "$&1 + ");
+  if (source === `${loaded.source}`) throw new Error(`${url} no longer has the newest format where this loader expects it`);
+  return { ...loaded, source };
 }
