@@ -85,7 +85,7 @@ function elementsOf({ initPayload, value, outcomes }: InstanceRecord): number {
 }
 
 function elementsOfCommand(command: Command): number {
-  if (command.kind === "checkAndSet") return 1 + expectedValuesOf(command.expect);
+  if (command.kind === "checkAndSet" || command.kind === "attach") return 1 + expectedValuesOf(command.expect);
   if (command.kind !== "txn") return 1;
   let count = 1;
   for (const { expect } of command.checks) count += 1 + expectedValuesOf(expect);
@@ -93,8 +93,8 @@ function elementsOfCommand(command: Command): number {
   return count;
 }
 
-function expectedValuesOf(expect: Expectation): number {
-  return "values" in expect ? expect.values.length : 0;
+function expectedValuesOf(expect: Expectation | null): number {
+  return expect !== null && "values" in expect ? expect.values.length : 0;
 }
 
 function resultsOf(outcome: EntryOutcome): number {

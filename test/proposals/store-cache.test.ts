@@ -131,18 +131,21 @@ test("the cache stays within its byte limit", () => {
   assert.equal(cache.count(), 1);
 });
 
-test("a record of many short values counts by its size in memory, not in storage", async () => {
-  const store = openMemoryStore({ disk: createMemoryDisk(), processId: "p" });
-  const values = Array.from({ length: fixedLimits.expectValuesMax }, () => new Uint8Array(1));
-  const command: Command = { kind: "checkAndSet", key: "k" as Key, expect: { kind: "oneOf", values }, newValue: null };
-  const initPayload = { seq: 1, entries: [{ commands: Array.from({ length: 31 }, () => command), idempotency: null }] };
-  for (let position = 1; position <= 100; position++) {
-    const write = instance(1, position) as Extract<Write, { kind: "instance" }>;
-    await store.transact(putAll({ ...write, record: { ...(write.record as InstanceRecord), initPayload, initDeps: NO_DEPS } }));
-  }
-  // 3.2 MB each in 64 MiB, though 100 of them are encoded in 5.
-  assert.ok(store.stats().cached <= 22, `${store.stats().cached}`);
-});
+for (const kind of ["checkAndSet", "attach"]) {
+  test(`a record of many short values counts by its size in memory, not in storage: ${kind}`, async () => {
+    const store = openMemoryStore({ disk: createMemoryDisk(), processId: "p" });
+    const values = Array.from({ length: fixedLimits.expectValuesMax }, () => new Uint8Array(1));
+    const written = kind === "attach" ? { lease: "1".repeat(32), value: new Uint8Array(1) } : { newValue: null };
+    const command = { kind, key: "k" as Key, expect: { kind: "oneOf", values }, ...written } as Command;
+    const initPayload = { seq: 1, entries: [{ commands: Array.from({ length: 31 }, () => command), idempotency: null }] };
+    for (let position = 1; position <= 100; position++) {
+      const write = instance(1, position) as Extract<Write, { kind: "instance" }>;
+      await store.transact(putAll({ ...write, record: { ...(write.record as InstanceRecord), initPayload, initDeps: NO_DEPS } }));
+    }
+    // 3.2 MB each in 64 MiB, though 100 of them are encoded in 5.
+    assert.ok(store.stats().cached <= 22, `${store.stats().cached}`);
+  });
+}
 
 test("members of the open set sort as ids do", () => {
   const ids = [1, 255, 256, 2 ** 31, 2 ** 32, 2 ** 40 + 1, 8191 * 2 ** 40 + 2 ** 40 - 1];
