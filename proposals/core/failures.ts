@@ -3,7 +3,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { type Clock, type Logger, PeerUnreachable, StoreInDoubt } from "../ports.ts";
 import { about, type Subject } from "./log-subject.ts";
 
-/** A failing step may be retried many times a second, so each message is a warning only this often. */
+/** A failing step may be retried many times a second, so each message of each loop is a warning only this often. */
 const WARN_EVERY_MS = 60_000;
 
 export type Failures = {
@@ -16,9 +16,10 @@ export type Failures = {
 export function createFailureLog(log: Logger, clock: Pick<Clock, "monotonicMs">): Failures["logFailure"] {
   const warnedMs = new Map<string, number>();
   return (message, error, subject = {}, fields = {}) => {
-    if (isExpected(error) || clock.monotonicMs() - (warnedMs.get(message) ?? -Infinity) < WARN_EVERY_MS)
+    const name = "loop" in fields ? `${fields.loop} ${message}` : message;
+    if (isExpected(error) || clock.monotonicMs() - (warnedMs.get(name) ?? -Infinity) < WARN_EVERY_MS)
       return about(log, subject).debug({ ...fields, error: String(error) }, message);
-    warnedMs.set(message, clock.monotonicMs());
+    warnedMs.set(name, clock.monotonicMs());
     about(log, subject).warn({ ...fields, error }, message);
   };
 }

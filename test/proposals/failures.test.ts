@@ -15,7 +15,9 @@ test("an outage is logged at debug level, and a bug as a warning once a minute, 
   assert.deepEqual(levels.splice(0), ["debug", "debug", "debug"]);
   for (nowMs of [0, 59_999, 60_000]) logFailure("a step failed", new TypeError());
   logFailure("no reply", new PeerUnreachable("", { cause: new TypeError() }));
-  assert.deepEqual(levels, ["warn", "debug", "warn", "warn"]);
+  assert.deepEqual(levels.splice(0), ["warn", "debug", "warn", "warn"]);
+  for (const loop of ["sync", "prune", "sync"]) logFailure("a loop failed", new TypeError(), {}, { loop });
+  assert.deepEqual(levels, ["warn", "warn", "debug"]);
 });
 
 test("a TypeError in a background step of a replica reaches the log as a warning", async (t) => {
