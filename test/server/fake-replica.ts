@@ -1,4 +1,4 @@
-/** A fake replica for tests of the layers above it: one map, every command applied at once, and every call recorded. */
+/** A fake replica for tests of the layers above it: it executes each proposal at once on one map, and records every call. */
 
 import { pino } from "pino";
 import type { ProposeInput, Replica, ReplicaReport } from "../../proposals/api.ts";
@@ -7,18 +7,9 @@ import type { Meter } from "../../proposals/ports.ts";
 import { defaultFormats } from "../../protocol/format.ts";
 import { instanceId } from "../../protocol/ids.ts";
 import { defaultLimits, fixedLimits } from "../../protocol/limits.ts";
-import type {
-  Change,
-  Command,
-  CommandResult,
-  EntryOutcome,
-  Expectation,
-  Key,
-  KeyState,
-  ReplicaId,
-  SimpleResult,
-  Slot,
-} from "../../protocol/types.ts";
+import { overlay } from "../../protocol/overlay.ts";
+import { applyEntries } from "../../protocol/state-machine.ts";
+import type { Change, Command, EntryOutcome, Key, KeyState, ReplicaId, Slot, View } from "../../protocol/types.ts";
 import { type Live, live } from "../../server/access/live.ts";
 import type { Secret } from "../../server/access/secret.ts";
 import type { ApiToken } from "../../server/access/tokens.ts";
@@ -94,8 +85,7 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
     time: () => null,
     async propose(input) {
       proposed.push(input);
-      const outcome: EntryOutcome = { kind: "results", results: input.commands.map((command) => apply(state, command)) };
-      return { instance: anInstance, path: "fast", outcome };
+      return { instance: anInstance, path: "fast", outcome: execute(state, input.commands) };
     },
     read: async (key) => state.get(key) ?? { value: null, version: 0 },
     async awaitAllWrites() {},
@@ -128,49 +118,12 @@ export function fakeReplica(change: Partial<Replica> = {}): FakeReplica {
   } satisfies Partial<FakeReplica> as FakeReplica;
 }
 
-function holds(state: KeyState, expect: Expectation): boolean {
-  if (expect.kind === "version") return state.version === expect.version;
-  const isOneOf = expect.values.some((value) =>
-    value === null || state.value === null ? value === state.value : Buffer.compare(value, state.value) === 0,
-  );
-  if (expect.kind === "oneOf") return isOneOf;
-  return (isOneOf || (state.value !== null && expect.versions.includes(state.version))) === expect.isListed;
-}
-
-function apply(state: Map<Key, KeyState>, command: Command): CommandResult {
-  if (!("key" in command) && command.kind !== "txn") throw new Error("not in this test");
-  if (command.kind === "txn") {
-    const failed = command.checks.findIndex((check) => !holds(state.get(check.key) ?? { value: null, version: 0 }, check.expect));
-    if (failed === -1) return { kind: "txn", results: command.commands.map((inner) => apply(state, inner) as SimpleResult) };
-    const now = state.get(command.checks[failed]?.key as Key) ?? { value: null, version: 0 };
-    return { kind: "checkFailed", failed, current: now.value, version: now.version };
-  }
-  const now = state.get(command.key) ?? { value: null, version: 0 };
-  const write = (value: Uint8Array | null): CommandResult => {
-    state.set(command.key, { value, version: now.version + 1 });
-    return { kind: "written", version: now.version + 1 };
-  };
-  switch (command.kind) {
-    case "set":
-      return write(command.value);
-    case "delete":
-      return write(null);
-    case "checkAndSet":
-      return holds(now, command.expect)
-        ? write(command.newValue)
-        : { kind: "expectedValueDoesNotMatch", current: now.value, version: now.version };
-    case "get":
-      return { kind: "value", ...now };
-    case "addWithin":
-      write(Buffer.from(String(command.delta)));
-      return { kind: "value", value: Buffer.from(String(command.delta)), version: now.version + 1 };
-    case "add":
-      if (Buffer.from(now.value ?? "0").toString() === "x") return { kind: "notACounter" };
-      write(Buffer.from(String(command.delta)));
-      return { kind: "added" };
-    default:
-      throw new Error("not in this test");
-  }
+/** Keeps only the keys, so leases and idempotency records do not exist. */
+function execute(state: Map<Key, KeyState>, commands: readonly Command[]): EntryOutcome {
+  const view = overlay({ get: (kind, id) => (kind === "value" && state.get(id as Key)) || null } as View);
+  const [outcome] = applyEntries(view, anInstance, [{ commands, idempotency: null }], defaultLimits);
+  for (const write of view.writes) if (write.kind === "value") state.set(write.id, write.record);
+  return outcome;
 }
 
 /** A stream of changes as the store keeps it; positions `0-1`, `0-2`, … as the real one's, from `kept` on. */
