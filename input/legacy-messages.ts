@@ -22,7 +22,8 @@ export function reasonOf({ status, message, details }: Refused): unknown {
 /** Whether the server refused the request because it does not know this query parameter or field. */
 export function isUnknownField({ status, message, details }: Refused, name: string): boolean {
   if (details["unknownField"] !== undefined) return details["unknownField"] === name;
-  return status === 400 && message.includes(name);
+  // A server of 0.1.0 does not say which parameter it is.
+  return status === 400 && (message.includes(name) || message.includes("a parameter that is not known here; known:"));
 }
 
 /** Whether the server has no route for the path. */

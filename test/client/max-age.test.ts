@@ -84,6 +84,18 @@ test("an invalid maxAgeMs is a TypeError, and nothing is sent", async (t) => {
   assert.deepEqual(stub.seen, []);
 });
 
+test("a server of 0.1.0, whose refusal does not name maxAgeMs, gets a linearizable read", async (t) => {
+  const makeOld = (app: FastifyInstance) =>
+    app.addHook("preHandler", async ({ originalUrl }) => {
+      if (originalUrl.includes("maxAgeMs"))
+        throw new EpoxyError("badRequest", "the query has a parameter that is not known here; known: read", { where: "query" });
+    });
+  const { urlOf } = await virtualDatacenters(t, {}, makeOld);
+  const client = virtualClient(t, { endpoints: [urlOf(2)], maxAttempts: 1 });
+  await client.put("plain", "v");
+  assert.deepEqual(await client.get("plain", { maxAgeMs }), { key: "plain", value: "v", version: 1, read: "linearizable" });
+});
+
 test("a server that does not know maxAgeMs gets a linearizable read, and the option again after a minute", async (t) => {
   let isOld = true;
   let refused = 0;
