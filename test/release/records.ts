@@ -52,7 +52,8 @@ export function currentVersions(): Record<string, string> {
   };
   const versions = Object.entries(programs).flatMap(([name, program]) => {
     const output = (program && outputOf(program, "--version")) ?? "";
-    const version = /\d+(\.\d+)+/.exec(output)?.[0];
+    // Some builds of the Temporal CLI call themselves 0.0.0, so this takes the version of its server.
+    const version = /\d+(\.\d+)+/.exec(output.split("(Server ").at(-1))?.[0];
     return version === undefined ? [] : [[output.startsWith("Valkey") ? "valkey" : name, version]];
   });
   const machine = `${type()}, ${availableParallelism()} × ${cpus()[0]?.model}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
