@@ -98,7 +98,7 @@ export const steps: readonly Step[] = [
   {
     name: "slowdown",
     what: "The matrix of one bad region",
-    limit: "One seed. The bounds are 8 to 25 round trips.",
+    limit: "One seed. [Some seeds exceed the bounds](#the-protocol).",
     commands: ["npm run faults -- slowdown --seeds SEEDS --from FROM"],
     program: "test/faults/slowdown/main.ts",
     isInMemory: true,
