@@ -84,8 +84,9 @@ function kindsIn(list: readonly unknown[]): string {
   return `list of ${kinds.includes(LARGE_KEY) ? "large " : ""}${kinds.find((kind) => kind !== LARGE_KEY)}`;
 }
 
-async function sample({ target, report, seed, path }: Field, shape: Shape, size: number, runs = 1): Promise<Sample | null> {
-  let best: Sample | null = null;
+/** The least of each figure in these runs and in an earlier sample. */
+async function sample({ target, report, seed, path }: Field, shape: Shape, size: number, runs = 1, earlier?: Sample) {
+  let best: Sample | null = earlier ?? null;
   for (let run = 0; run < runs; run++) {
     const prepared = await target.prepare(replaced(seed, path, shape.grow(size)));
     if (prepared === null) return null;
@@ -120,11 +121,16 @@ async function climb(field: Field, shape: Shape, sizes: readonly number[]): Prom
     let found = await sample(field, shape, size);
     if (found === null) return;
     isRefused = found.kind === "refused";
-    const smaller = (runs: number) => sample(field, shape, Math.ceil(size / SHRINK), runs);
+    const smaller = (runs: number, earlier?: Sample) => sample(field, shape, Math.ceil(size / SHRINK), runs, earlier);
     let problem = problemOf(found, found.cpuMs > NOISE_MS + (LINEAR_MS_PER_MIB * found.bytes) / MiB ? await smaller(2) : null);
     if (problem !== null) {
-      found = (await sample(field, shape, size, REPEATS)) ?? found;
-      problem = problemOf(found, await smaller(REPEATS));
+      // The two sizes take turns, because the speed of a shared CPU can change between two series.
+      let small: Sample | null = null;
+      for (let run = 0; run < REPEATS; run++) {
+        found = (await sample(field, shape, size, 1, found)) ?? found;
+        small = await smaller(1, small);
+      }
+      problem = problemOf(found, small);
     } else if (found.blockMs > Math.max(SLOW_BLOCK_MS, report.blockMs)) {
       // The first run may have included compilation, or the collection of earlier garbage.
       found = (await sample(field, shape, size)) ?? found;
