@@ -238,7 +238,7 @@ export const steps: readonly Step[] = [
   {
     name: "fuzz",
     what: "Forged peer messages and malformed requests",
-    limit: "Not guided by coverage.",
+    limit: "Not guided by coverage. CPU time is checked, but not latency.",
     commands: ["npm run faults -- fuzz --seed FROM"],
     program: "test/faults/fuzz/main.ts",
   },

@@ -7,8 +7,9 @@
  * SIGINT or SIGTERM ends the current phase, and the report counts what was sent. Exits with code 1 if a check failed.
  */
 
-import { appendFileSync, readFileSync } from "node:fs";
+import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { cpuSecondsOf, rssMiBOf } from "../../../cli/bench/process-usage.ts";
 import { decodeReply } from "../../../protocol/wire/versioned.ts";
 import { reportCounts } from "../../../scripts/counts.mjs";
 import { readOptions } from "../../../scripts/options.mjs";
@@ -106,15 +107,17 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
   const traffic = startTraffic([api(1), api(2)]);
   await paced(warmUp, pid, async () => (random(2) === 0 ? forge() : send()));
   await sleep(2_000);
-  traffic.take();
+  const takePhase = phasesOf(traffic, pid);
   await sleep(baselineMs);
-  const before = traffic.take();
+  const before = takePhase();
   const rssBefore = await heldMiB(pid);
   mostRssMiB = rssBefore;
   const half = Math.floor(count / 2);
+  // The garbage collections belong to neither phase, but a request that failed during them counts.
+  const between = takePhase();
   const forgedSent = await paced(half, pid, forge);
   const requestsSent = await paced(requests, pid, send);
-  const during = traffic.take();
+  const during = takePhase();
   await stateIsTheSame(cluster, traffic);
   checkProcess(pid, "after forged messages and bad requests");
   const signedSent = await paced(count - half, pid, sign, signedFaster * rate);
@@ -122,8 +125,10 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
   checkProcess(pid, "after rightly signed messages");
   const rssAfter = await heldMiB(pid);
   if (rssAfter - rssBefore > rssGrowthMiBMax) wrong.add(`memory grew from ${rssBefore} to ${rssAfter} MiB`);
-  if (during.p99Ms > 2 * before.p99Ms) wrong.add(`p99 of good traffic went from ${before.p99Ms} to ${during.p99Ms} ms`);
-  if (during.failed > 0) wrong.add(`${during.failed} good requests failed`);
+  // Latency is only reported: it depends on how much CPU the fuzzer leaves to the cluster.
+  const cpuMs = { before: before.cpuMs / before.ok, during: during.cpuMs / (during.ok + forgedSent + requestsSent) };
+  if (cpuMs.during > cpuMs.before) wrong.add("a fuzzed input took more of the server's CPU time than a good request");
+  if (between.failed + during.failed > 0) wrong.add(`${between.failed + during.failed} good requests failed`);
   if (accepted > 0) wrong.add(`${accepted} forged messages were accepted`);
   return {
     seed,
@@ -135,6 +140,7 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
     forgedAccepted: accepted,
     rssMiB: { before: rssBefore, after: rssAfter, most: mostRssMiB },
     p99Ms: { before: before.p99Ms, during: during.p99Ms },
+    cpuMsPerRequest: { before: Number(cpuMs.before.toFixed(2)), during: Number(cpuMs.during.toFixed(2)) },
     wrong: [...wrong],
   };
 
@@ -144,6 +150,18 @@ async function fuzz({ api, pids, view, log, restarted }: TestCluster) {
     wrong.add(`a process ended ${when} (${names})`);
     for (const { datacenter, process } of restarted) console.error(log(`${datacenter}-${process}`, 30));
   }
+}
+
+/** Each call of the result ends a phase, and returns its good traffic and the server's CPU time. */
+function phasesOf(traffic: Traffic, pid: number) {
+  let lastMs = 0;
+  const take = () => {
+    const startMs = lastMs;
+    lastMs = 1_000 * (cpuSecondsOf([pid], []) ?? 0);
+    return { ...traffic.take(), cpuMs: lastMs - startMs };
+  };
+  take();
+  return take;
 }
 
 async function request(url: string, random: Random): Promise<void> {
@@ -179,7 +197,7 @@ async function paced(total: number, pid: number, one: () => Promise<void>, perSe
         .finally(() => under.delete(going));
       under.add(going);
     }
-    mostRssMiB = Math.max(mostRssMiB, rssMiB(pid));
+    mostRssMiB = Math.max(mostRssMiB, rssMiBOf(pid));
     await sleep(everyMs);
   }
   await Promise.all(under);
@@ -218,13 +236,5 @@ async function heldMiB(pid: number): Promise<number> {
     process.kill(pid, "SIGUSR2");
     await sleep(1_000);
   }
-  return rssMiB(pid);
-}
-
-function rssMiB(pid: number): number {
-  try {
-    return Math.round(Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1] ?? 0) / 1024);
-  } catch {
-    return 0;
-  }
+  return rssMiBOf(pid);
 }
