@@ -39,7 +39,8 @@ const NOISE_MS = 40;
 const LINEAR_MS_PER_MIB = 50;
 /** A cost is compared with that of an eighth of the size. Linear work is then 8 times cheaper, and quadratic work 64 times. */
 const SHRINK = 8;
-const GROWTH_MAX = 2.75;
+/** Linear work can cost three times as much for each byte once it outgrows the CPU's caches and the allocator's free pages. */
+const GROWTH_MAX = 4;
 /** Any request may load a few dozen values. The allowance for each byte covers many small commands, which are the dearest input. */
 const ALLOCATED_MAX = { base: 192 * MiB, perByte: 2_000 };
 const ERROR_BYTES_MAX = 8 * 1024;
