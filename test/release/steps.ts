@@ -98,7 +98,7 @@ export const steps: readonly Step[] = [
   {
     name: "slowdown",
     what: "The matrix of one bad region",
-    limit: "One seed. [Some seeds exceed the bounds](#the-protocol).",
+    limit: "One seed. [A few cells exceed a latency bound](#the-protocol).",
     commands: ["npm run faults -- slowdown --seeds SEEDS --from FROM"],
     program: "test/faults/slowdown/main.ts",
     isInMemory: true,
