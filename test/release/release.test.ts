@@ -54,10 +54,11 @@ test("a step has passed only if all its commands have, and its row has their com
   assert.equal(cellsOf(record(first, "passed"), undecided), "aaaa, bbbb | passed: 20 runs, 1 undecided");
 });
 
-test("no later record hides a failure", () => {
+test("a failure stays in the table until its command passes at another commit", () => {
   const failed = [record(first, "passed"), record(second, "failed")];
   assert.equal(cellsOf(...failed, record(second, "interrupted", "bbbb")), "aaaa | **failed**: 20 runs");
-  assert.equal(cellsOf(...failed, record(second, "passed", "bbbb")), "aaaa, bbbb | passed: 20 runs; **failed** at aaaa");
+  assert.equal(cellsOf(...failed, record(second, "passed", "bbbb")), "aaaa, bbbb | passed: 20 runs");
+  assert.equal(cellsOf(...failed, record(second, "passed")), "aaaa | passed: 20 runs; **failed** at aaaa");
   const passed = [record(first, "passed"), record(second, "passed")];
   assert.equal(cellsOf(...passed, record("run 7 10", "failed", "cccc")), "aaaa | passed: 20 runs; **failed** at cccc");
 });
@@ -104,6 +105,7 @@ test("a change affects the steps that can load it", () => {
   assert.deepEqual(affecting(simulator, files), files.slice(2, 4));
   assert.deepEqual(affecting(upgrade, files), files.slice(3));
   assert.deepEqual(affecting(install, files), files.slice(1));
+  assert.deepEqual(affecting({ program: "bench/outage.ts" }, ["bench/results/etcd-faults.json", "bench/outage.ts"]), ["bench/outage.ts"]);
 });
 
 test("every case of the fault campaign runs once with a single build, except the soaks", () => {

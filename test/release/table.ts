@@ -26,6 +26,12 @@ function countsOf(records: readonly RunRecord[]): string {
   return [...sums].flatMap(([unit, count]) => (count === 0 ? [] : [`${count.toLocaleString("en-US")} ${unit}`])).join(", ");
 }
 
+/** A pass at the same commit is only a retry, and one with other seeds is another test. */
+function isFixed(failure: RunRecord, records: readonly RunRecord[]): boolean {
+  const newest = newestRecord(records, failure.command);
+  return newest?.verdict === "passed" && newest.commit !== failure.commit;
+}
+
 function rowOf(step: Step, release: string, records: readonly RunRecord[]): string {
   const own = records.filter((record) => record.release === release && record.step === step.name);
   const newest = commandsOf(step, { release }).map(({ command }) => newestRecord(own, command));
@@ -33,8 +39,7 @@ function rowOf(step: Step, release: string, records: readonly RunRecord[]): stri
   const lacks = newest.find((record) => record?.lacks !== undefined)?.lacks;
   const verdict = worstVerdict(newest);
   const details = [countsOf(ran), lacks && `the machine lacked ${lacks}`].filter(Boolean).join("; ");
-  // A failure stays visible after its fix, and so does one with other seeds.
-  const failures = own.filter((record) => record.verdict === "failed" && !newest.includes(record));
+  const failures = own.filter((record) => record.verdict === "failed" && !newest.includes(record) && !isFixed(record, own));
   const result = [verdict === "passed" ? verdict : `**${verdict}**`, details].filter(Boolean).join(": ");
   const others = failures.length === 0 ? "" : `; **failed** at ${commitsOf(failures)}`;
   return `| \`${step.name}\` | ${step.what} | ${commitsOf(ran)} | ${result}${others} | ${step.limit} |`;
