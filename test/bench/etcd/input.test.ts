@@ -35,10 +35,10 @@ test("the loss of a region has a short warm-up only when it runs alone", () => {
 });
 
 test("the stored results still print", () => {
-  const headings = { "three-regions": "Three regions", "five-regions": "Five regions", faults: "A fault", tail: "Epoxy's servers" };
-  for (const [name, heading] of Object.entries(headings)) {
+  const headings = { "three-regions": ["Three regions", "Epoxy's servers"], "five-regions": ["Five regions"], faults: ["A fault"] };
+  for (const [name, own] of Object.entries(headings)) {
     const report = reportOf(readResults(join(packageRoot, "bench", "results", `etcd-${name}.json`)));
-    assert.match(report, new RegExp(`### ${heading}`));
+    for (const heading of own) assert.match(report, new RegExp(`### ${heading}`));
     assert.doesNotMatch(report, /NaN|undefined/);
   }
 });
