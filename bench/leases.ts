@@ -26,6 +26,8 @@ const value = "v".repeat(64);
 const groupSize = 20;
 /** Connections per datacenter. A renewal takes at least 50 ms, because it waits to be batched. */
 const holdersEach = 100;
+/** Connections per datacenter that grant leases. More would starve the renewals. */
+const grantersEach = 10;
 
 type Phase = { readonly writes: Measured; readonly coresEach: number | null };
 
@@ -60,9 +62,11 @@ async function send(connection: RawClient, path: string, body: object): Promise<
   }
 }
 
-/** Grants the leases and attaches a key to each. */
-async function grantAll(connections: readonly RawClient[]): Promise<readonly string[]> {
-  const ids: string[] = [];
+const connect = ({ apis }: BenchCluster, each: number): Promise<RawClient[]> =>
+  Promise.all(apis.flatMap((api) => Array.from({ length: each }, () => openRawClient(api))));
+
+/** Grants the leases, adds each to `ids` at once, and attaches a key to each. */
+async function grantAll(cluster: BenchCluster, ids: string[]): Promise<void> {
   let left = count;
   const grant = async (connection: RawClient) => {
     while (left > 0) {
@@ -71,14 +75,14 @@ async function grantAll(connections: readonly RawClient[]): Promise<readonly str
       const commands = [];
       for (let i = 0; i < group; i++) {
         const { id } = JSON.parse(await send(connection, "/v1/leases", { ttlMs })) as { id: string };
+        ids.push(id);
         commands.push({ kind: "set", key: `held/${id}`, value, lease: id });
       }
       await send(connection, "/v1/proposals", { commands });
-      ids.push(...commands.map(({ lease }) => lease));
     }
+    connection.close();
   };
-  await Promise.all(connections.map(grant));
-  return ids;
+  await Promise.all((await connect(cluster, grantersEach)).map(grant));
 }
 
 /** How many keys with a lease this datacenter still has, at most `groupSize`. */
@@ -92,29 +96,33 @@ try {
   const without = await phase(cluster, "without leases", seconds, warmUpSeconds);
 
   // Opened only now, because servers close idle connections.
-  const connections = (
-    await Promise.all(cluster.apis.map((api) => Promise.all(Array.from({ length: holdersEach }, () => openRawClient(api)))))
-  ).flat();
-  const ids = await grantAll(connections);
+  const connections = await connect(cluster, holdersEach);
+  const ids: string[] = [];
   let isHeld = true;
-  let lost = 0;
+  const failures = new Map<number, number>();
   let at = 0;
   const free = [...connections];
+  // Renewals start with the first grant, because granting all leases can take longer than their TTL.
   const renewing = poissonArrivals(
     (count * 3_000) / ttlMs,
     () => isHeld,
     () => {
-      const id = ids[at++ % ids.length];
+      const id = ids[at++ % count];
+      if (id === undefined) return;
       const connection = free.shift();
       if (connection === undefined) return void at--;
       void connection.request(`/v1/leases/${id}/renew`, "{}").then(({ status }) => {
-        if (status !== 200) lost++;
+        if (status !== 200) failures.set(status, (failures.get(status) ?? 0) + 1);
         free.push(connection);
       });
     },
   );
+  const grantedFromMs = performance.now();
+  await grantAll(cluster, ids);
+  console.log(`granting took ${Math.round(performance.now() - grantedFromMs)} ms`);
   const held = await phase(cluster, `${count} leases of ${ttlMs} ms`, seconds, 10);
-  console.log(`${lost} renewals failed`);
+  for (const [status, times] of failures) console.log(`${times} renewals failed with ${status}`);
+  if (failures.size === 0) console.log("no renewal failed");
 
   isHeld = false;
   await renewing;
