@@ -9,8 +9,8 @@ import { PAGE } from "./table.ts";
 
 /** No process of a cluster loads these, so they affect only the programs that import them. */
 const TOOLING = /^(test|bench|sim|examples|spec|docs|\.github|\.ci)\/|\.md$|^(biome|knip)\.json$/;
-/** Text and recorded figures, which a program does not read merely because they are in its folder. */
-const NOT_LOADED = /\.md$|^bench\/results\//;
+/** Recorded figures. Tests read them, but a benchmark does not read them merely because they are in its folder. */
+const RESULTS = "bench/results/";
 
 export const git = (...words: string[]) => execFileSync("git", words, { cwd: repository, encoding: "utf8", stdio: "pipe" }).trimEnd();
 
@@ -28,7 +28,8 @@ export function affecting({ program, isInMemory, reads = [] }: Pick<Step, "progr
     ...reads,
     ...(isInMemory ? [] : program === undefined ? ["test/", "sim/", "bench/", "examples/"] : [`${dirname(program)}/`]),
   ];
-  const isRead = (file: string) => reads.includes(file) || (!NOT_LOADED.test(file) && prefixes.some((prefix) => file.startsWith(prefix)));
+  const isLoaded = (file: string) => !file.endsWith(".md") && (program === undefined || !file.startsWith(RESULTS));
+  const isRead = (file: string) => reads.includes(file) || (isLoaded(file) && prefixes.some((prefix) => file.startsWith(prefix)));
   return files.filter((file) => imported.has(file) || isRead(file) || !(isInMemory || TOOLING.test(file)));
 }
 

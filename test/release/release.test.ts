@@ -105,7 +105,9 @@ test("a change affects the steps that can load it", () => {
   assert.deepEqual(affecting(simulator, files), files.slice(2, 4));
   assert.deepEqual(affecting(upgrade, files), files.slice(3));
   assert.deepEqual(affecting(install, files), files.slice(1));
-  assert.deepEqual(affecting({ program: "bench/outage.ts" }, ["bench/results/etcd-faults.json", "bench/outage.ts"]), ["bench/outage.ts"]);
+  const ofBench = ["bench/results/etcd-faults.json", "bench/outage.ts"];
+  assert.deepEqual(affecting({ program: "bench/outage.ts" }, ofBench), ["bench/outage.ts"]);
+  assert.deepEqual(affecting(install, ofBench), ofBench);
 });
 
 test("every case of the fault campaign runs once with a single build, except the soaks", () => {
