@@ -1,10 +1,10 @@
 /** Creates the search attributes that the workflows set. While Temporal lacks one, every workflow task that sets it fails. */
 
-import { Connection } from "@temporalio/client";
+import { Connection, type ConnectionOptions } from "@temporalio/client";
 import type { Logger } from "../../proposals/ports.ts";
 import { searchAttributeArguments, searchAttributes } from "../../workflows/search-attributes.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
-import { type connectionSettings, GRPC, grpcCode } from "./connection.ts";
+import { GRPC, grpcCode } from "./connection.ts";
 
 const SETUP_MS = 5_000;
 /** Values of the enum `IndexedValueType` in Temporal's gRPC API. */
@@ -42,14 +42,14 @@ export async function missingSearchAttributes(connection: Connection, namespace:
 
 /**
  * Creates missing attributes, where Temporal lets a worker do that, as its dev server does. Otherwise logs what its operator must create.
+ *
+ * @throws if it cannot connect
  */
-export async function registerSearchAttributes(
-  options: ReturnType<typeof connectionSettings>["connection"],
-  namespace: string,
-  log: Logger,
-): Promise<void> {
-  const connection = await Connection.connect(options);
+export async function registerSearchAttributes(options: ConnectionOptions, namespace: string, log: Logger): Promise<void> {
+  const connection = Connection.lazy(options);
   try {
+    // `Connection.connect` would leave the connection open when it fails.
+    await connection.ensureConnected();
     const missing = await missingSearchAttributes(connection, namespace).catch(
       logAndReturn(log, "the search attributes could not be listed", null),
     );

@@ -1,4 +1,4 @@
-/** A Temporal that responds but denies the namespace. It is a stub, because the dev server authorizes every call. */
+/** A Temporal that responds but denies some calls. It is a stub, because the dev server authorizes every call. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http2";
@@ -10,13 +10,16 @@ import { noLog } from "../support/log.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeReplica } from "./fake-replica.ts";
 
-test("the worker and doctor report a denial, and the worker recovers when it ends", async (t) => {
-  let [isDenied, isPolled] = [false, false];
-  const temporal = createServer().on("stream", (stream, { ":path": path }) => {
-    isPolled ||= path.endsWith("/PollActivityTaskQueue");
+/** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` holds. */
+async function startOnStub(t, isDenied) {
+  const [reports, errors, stop] = [[], [], new AbortController()];
+  let isPolled = false;
+  const temporal = createServer().on("stream", (stream, request) => {
+    const method = request[":path"].split("/").at(-1);
+    isPolled ||= method === "PollActivityTaskQueue";
     stream.on("error", () => undefined).resume();
     const headers = { ":status": 200, "content-type": "application/grpc" };
-    if (isDenied && !path.endsWith("/GetSystemInfo"))
+    if (isDenied(method, request))
       return stream.respond({ ...headers, "grpc-status": GRPC.permissionDenied, "grpc-message": "unauthorized" }, { endStream: true });
     stream.respond(headers, { waitForTrailers: true });
     stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
@@ -26,7 +29,6 @@ test("the worker and doctor report a denial, and the worker recovers when it end
   temporal.on("session", (session) => session.unref());
   await once(temporal.listen(0, "127.0.0.1").unref(), "listening");
   const address = `127.0.0.1:${temporal.address().port}`;
-  const [reports, errors, stop] = [[], [], new AbortController()];
   const worker = startWorker({
     settings: { cluster: "denied", address, namespace: "default" },
     replica: fakeReplica(),
@@ -37,10 +39,23 @@ test("the worker and doctor report a denial, and the worker recovers when it end
   });
   t.after(async () => {
     stop.abort();
-    await worker;
-    temporal.close();
+    await worker.finally(() => temporal.close());
   });
-  await until("the worker runs", () => isPolled && reports.at(-1) === true);
+  await Promise.race([worker, until("the worker runs", () => isPolled && reports.at(-1) === true)]);
+  return { address, reports, errors };
+}
+
+test("the worker starts although its connection for the search attributes fails at first", async (t) => {
+  let attempts = 0;
+  const isFromNode = (headers) => headers["user-agent"].includes("grpc-node");
+  const { errors } = await startOnStub(t, (method, headers) => method === "GetSystemInfo" && isFromNode(headers) && attempts++ === 0);
+  assert.equal(attempts, 2);
+  assert.deepEqual(errors, ["Failed to connect to Temporal server"]);
+});
+
+test("the worker and doctor report a denial, and the worker recovers when it ends", async (t) => {
+  let isDenied = false;
+  const { address, reports, errors } = await startOnStub(t, (method) => isDenied && method !== "GetSystemInfo");
 
   isDenied = true;
   const denial = `Temporal at ${address} refuses: unauthorized`;
