@@ -7,9 +7,9 @@ import { shareTimeouts } from "./timeouts.ts";
 
 const BUSY_WINDOW_MS = 100;
 
-/** Node's own timer. */
+/** Node's own timer. A deadline may have passed, and Node warns of a negative delay. */
 export const systemTimer: Clock["after"] = (ms, run) => {
-  const timer = setTimeout(run, ms);
+  const timer = setTimeout(run, Math.max(0, ms));
   return () => clearTimeout(timer);
 };
 const monotonicMs = (): number => performance.now();

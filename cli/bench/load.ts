@@ -134,7 +134,7 @@ export async function poissonArrivals(perSecond: number, isRunning: () => boolea
   for (let dueMs = performance.now(); isRunning(); ) {
     for (const nowMs = performance.now(); dueMs <= nowMs; dueMs += (-Math.log(1 - Math.random()) * 1_000) / perSecond) due(dueMs);
     // Yield even if the next request is overdue, so that responses are processed.
-    await new Promise((resolve) => setTimeout(resolve, dueMs - performance.now()));
+    await new Promise((resolve) => setTimeout(resolve, Math.max(0, dueMs - performance.now())));
   }
 }
 

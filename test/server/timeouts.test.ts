@@ -1,6 +1,9 @@
 /** Long timeouts share a timer, and behave as if each had its own. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { poissonArrivals } from "../../cli/bench/load.ts";
+import { after as clientAfter } from "../../epoxy-client/src/core/waiting.ts";
+import { systemClock } from "../../server/clock.ts";
 import { shareTimeouts } from "../../server/timeouts.ts";
 import { createSchedule } from "../../sim/schedule.ts";
 import { fc } from "../support/fast-check.ts";
@@ -52,4 +55,18 @@ test("after a process pause, overdue timeouts expire in the order of their deadl
   for (const ms of [3_000, 1_000, 2_000]) after(ms, () => expired.push(ms));
   await finish();
   assert.deepEqual(expired, [1_000, 2_000, 3_000]);
+});
+
+test("a deadline that has passed sets no negative delay, of which Node warns", async (t) => {
+  const { mock } = t.mock.method(globalThis, "setTimeout");
+  await systemClock.sleep(-5);
+  await new Promise((resolve) => clientAfter(-5, resolve));
+  let [nowMs, rounds] = [0, 0];
+  t.mock.method(performance, "now", () => (nowMs += 1_000));
+  const isRunning = () => rounds++ === 0;
+  await poissonArrivals(1_000, isRunning, () => undefined);
+  assert.deepEqual(
+    mock.calls.map((call) => call.arguments[1]),
+    [0, 0, 0],
+  );
 });

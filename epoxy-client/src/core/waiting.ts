@@ -29,7 +29,8 @@ export type After = (ms: number, then: () => void, process?: KeepAlive) => () =>
 export type Sleep = (ms: number, signals?: readonly (AbortSignal | undefined)[], process?: KeepAlive) => Promise<void>;
 
 export const after: After = (ms, then, process = "lives") => {
-  const timer = setTimeout(then, Math.min(ms, timerMsMax));
+  // A deadline may have passed, and Node warns of a negative delay.
+  const timer = setTimeout(then, Math.max(0, Math.min(ms, timerMsMax)));
   if (process === "mayEnd") timer.unref?.();
   return () => clearTimeout(timer);
 };
