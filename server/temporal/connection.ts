@@ -38,19 +38,28 @@ export type TemporalSettings = {
  * @throws EpoxyError badRequest when a file that Temporal's settings name cannot be read
  */
 export function connectionSettings({ address, namespace, apiKey }: Pick<TemporalSettings, "address" | "namespace" | "apiKey">) {
-  const key = apiKey?.now()?.reveal();
   const loaded = loadOwnSettings();
-  const { address: found, ...rest } = loaded.connectionOptions;
+  const { address: found, apiKey: profileKey, ...rest } = loaded.connectionOptions;
   const given = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined)) as typeof rest;
+  const authorization = authorizationOf(() => apiKey?.now()?.reveal() ?? profileKey, given.metadata);
   return {
-    connection: { ...given, ...(key === undefined ? {} : { apiKey: key }), address: address ?? found ?? ADDRESS_DEFAULT },
+    connection: { ...given, ...authorization, address: address ?? found ?? ADDRESS_DEFAULT },
     namespace: namespace ?? loaded.namespace ?? NAMESPACE_DEFAULT,
   };
 }
 
-/** The option with which a `Connection` sends the current API key with each call. */
-export function currentApiKey({ apiKey }: Pick<TemporalSettings, "apiKey">): Pick<ConnectionOptions, "apiKey"> {
-  return apiKey?.now() == null ? {} : { apiKey: () => apiKey.now()?.reveal() ?? "" };
+/**
+ * Each call asks `apiKey` for the current key. That function also fails the call if the key or a header is not printable ASCII, because
+ * gRPC's own error would put the value in the log. It is no error of the settings, since reads and writes need no Temporal.
+ */
+function authorizationOf(key: () => string | undefined, headers: object = {}): { apiKey?: () => string } {
+  const invalid = () => Object.entries({ "API key": key() ?? "", ...headers }).find(([, value]) => /[^ -~]/.test(value))?.[0];
+  const apiKey = () => {
+    const name = invalid();
+    if (name !== undefined) throw new Error(`the ${name} for Temporal has a character that is not printable ASCII: copy it again`);
+    return key() ?? "";
+  };
+  return !key() && invalid() === undefined ? {} : { apiKey };
 }
 
 function loadOwnSettings() {
@@ -104,7 +113,6 @@ export function openClient(settings: TemporalSettings, log: Logger): OpenClient 
   const metadata = { ...options.metadata, "temporal-namespace": namespace };
   const connection = PlainConnection.lazy({
     ...options,
-    ...currentApiKey(settings),
     metadata,
     channelArgs: RECONNECT,
     interceptors: [withDeadline],
@@ -152,7 +160,8 @@ export function describeTemporalError(error: unknown, address: string): string {
   const known = grpcError(error);
   if (known?.code === GRPC.deadlineExceeded || known?.code === GRPC.cancelled) return `Temporal at ${address} does not respond`;
   const details = known?.details || (error instanceof Error ? error.message : String(error));
-  const why = details.replace(/\. Resolution note: *$/, "");
+  // gRPC's timestamp would make each repetition of an error look like a new one.
+  const why = details.replace(/\. Resolution note: *$/, "").replace(/ \(\d{4}-[\dT:.-]{18}Z\)/, "");
   if (known === null) return `Temporal at ${address} cannot be used: ${why}`;
   return known.code === GRPC.unavailable ? `Temporal at ${address} cannot be reached: ${why}` : `Temporal at ${address} refuses: ${why}`;
 }

@@ -4,7 +4,7 @@ import { Connection, type ConnectionOptions } from "@temporalio/client";
 import type { Logger } from "../../proposals/ports.ts";
 import { searchAttributeArguments, searchAttributes } from "../../workflows/search-attributes.ts";
 import { logAndReturn } from "../telemetry/dropped-errors.ts";
-import { GRPC, grpcCode } from "./connection.ts";
+import { GRPC, grpcCode, isNoResponse } from "./connection.ts";
 
 const SETUP_MS = 5_000;
 /** Values of the enum `IndexedValueType` in Temporal's gRPC API. */
@@ -43,7 +43,7 @@ export async function missingSearchAttributes(connection: Connection, namespace:
 /**
  * Creates missing attributes, where Temporal lets a worker do that, as its dev server does. Otherwise logs what its operator must create.
  *
- * @throws if it cannot connect
+ * @throws if it cannot connect, or if Temporal lacks an attribute and does not respond to its creation
  */
 export async function registerSearchAttributes(options: ConnectionOptions, namespace: string, log: Logger): Promise<void> {
   const connection = Connection.lazy(options);
@@ -70,6 +70,8 @@ async function create(connection: Connection, namespace: string, missing: readon
   } catch (error) {
     // Another worker that started at the same time has created them.
     if (grpcCode(error) === GRPC.alreadyExists) return;
+    // If it is unknown whether any are missing, the worker starts, since they may all exist.
+    if (missing !== null && isNoResponse(error)) throw error;
     const text = error instanceof Error ? error.message : String(error);
     const advice = `ask Temporal's operator to create in namespace ${namespace}: ${searchAttributesWanted}`;
     if (missing === null)

@@ -10,17 +10,18 @@ import { noLog } from "../support/log.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeReplica } from "./fake-replica.ts";
 
-/** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` holds. */
-async function startOnStub(t, isDenied) {
-  const [reports, errors, stop] = [[], [], new AbortController()];
+/** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` is true, or a gRPC status code. */
+async function startOnStub(t, isDenied, reports = []) {
+  const [errors, stop] = [[], new AbortController()];
   let isPolled = false;
   const temporal = createServer().on("stream", (stream, request) => {
     const method = request[":path"].split("/").at(-1);
     isPolled ||= method === "PollActivityTaskQueue";
     stream.on("error", () => undefined).resume();
     const headers = { ":status": 200, "content-type": "application/grpc" };
-    if (isDenied(method, request))
-      return stream.respond({ ...headers, "grpc-status": GRPC.permissionDenied, "grpc-message": "unauthorized" }, { endStream: true });
+    const denial = isDenied(method, request);
+    const status = denial === true ? GRPC.permissionDenied : denial;
+    if (status) return stream.respond({ ...headers, "grpc-status": status, "grpc-message": "unauthorized" }, { endStream: true });
     stream.respond(headers, { waitForTrailers: true });
     stream.on("wantTrailers", () => stream.sendTrailers({ "grpc-status": "0" }));
     // Keeps the worker's polls from spinning.
@@ -51,6 +52,23 @@ test("the worker starts although its connection for the search attributes fails 
   const { errors } = await startOnStub(t, (method, headers) => method === "GetSystemInfo" && isFromNode(headers) && attempts++ === 0);
   assert.equal(attempts, 2);
   assert.deepEqual(errors, ["Failed to connect to Temporal server"]);
+});
+
+test("the worker retries the creation of missing search attributes, and is not ready meanwhile", async (t) => {
+  const reports = [];
+  let [probes, creations, reportsBefore] = [0, 0, null];
+  const statusOf = (method) => {
+    if (method === "DescribeNamespace") probes++;
+    if (method === "CountWorkflowExecutions") return GRPC.invalidArgument;
+    if (method !== "AddSearchAttributes") return false;
+    creations++;
+    // When the second probe arrives, the first has succeeded.
+    if (probes < 2 || creations === 1) return GRPC.deadlineExceeded;
+    reportsBefore ??= [...reports];
+    return false;
+  };
+  await startOnStub(t, statusOf, reports);
+  assert.deepEqual(new Set(reportsBefore), new Set([false]));
 });
 
 test("the worker and doctor report a denial, and the worker recovers when it ends", async (t) => {

@@ -9,11 +9,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Connection } from "@temporalio/client";
+import { Secret } from "../../server/access/secret.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
 import type { Environment } from "../../server/settings/sources.ts";
 import { createTemporal } from "../../server/temporal/client.ts";
-import { connectionSettings, describeTemporalError, isNoResponse } from "../../server/temporal/connection.ts";
+import { connectionSettings, describeTemporalError, isNoResponse, probeNamespace } from "../../server/temporal/connection.ts";
 import { missingSearchAttributes } from "../../server/temporal/search-attributes.ts";
+import { hangTimeoutMs } from "../support/wait.ts";
 
 /** In a process of its own: the test runner has async context itself. Nothing listens there; the call need not come to anything. */
 const probeScript = `
@@ -115,4 +117,34 @@ test("a call that Temporal times out may still have taken effect", async (t) => 
   const error = await connection.workflowService.updateWorkflowExecution({}).catch((thrown: unknown) => thrown);
   assert.ok(isNoResponse(error), String(error));
   assert.equal(describeTemporalError(error, "here"), "Temporal at here does not respond");
+});
+
+test("an API key or header that gRPC cannot send is named, but not quoted", async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "epoxy-temporal-"));
+  const [secret, before] = ["hidden\u200b", process.env];
+  process.env = { TEMPORAL_CONFIG_FILE: join(folder, "temporal.toml") };
+  t.after(() => {
+    process.env = before;
+    rmSync(folder, { recursive: true });
+  });
+  for (const [name, profile, first, reloaded] of [
+    ["API key", "", secret, secret],
+    ["API key", "", "valid", secret],
+    ["API key", `api_key = "${secret}"`, null, null],
+    ["authorization", `grpc_meta = { authorization = "${secret}" }`, null, null],
+  ]) {
+    writeFileSync(process.env.TEMPORAL_CONFIG_FILE, `[profile.default]\n${profile}\n`);
+    let key = first;
+    const settings = connectionSettings({ address: "127.0.0.1:1", namespace: null, apiKey: { now: () => key && new Secret(key) } });
+    const connection = Connection.lazy({ ...settings.connection, interceptors: [] });
+    key = reloaded;
+    const error = await probeNamespace(connection, "default", hangTimeoutMs).finally(() => connection.close());
+    const why = `the ${name} for Temporal has a character that is not printable ASCII: copy it again`;
+    assert.equal(error, `Temporal at 127.0.0.1:1 cannot be used: ${why}`);
+  }
+});
+
+test("the description of an error lacks gRPC's timestamp, so that its repetitions are equal", () => {
+  const error = new Error("Last error: read ECONNRESET (2026-01-02T03:04:05.678Z). Resolution note: ");
+  assert.equal(describeTemporalError(error, "temporal:7233"), "Temporal at temporal:7233 cannot be used: Last error: read ECONNRESET");
 });
