@@ -10,8 +10,8 @@ export async function endOnFailure(run: () => Promise<void>): Promise<void> {
     process.exit(exit.done);
   } catch (error) {
     const expected = error instanceof Error && "code" in error && error.name === "EpoxyError";
-    process.stderr.write(`epoxy: ${expected ? error.message : error instanceof Error ? error.stack : String(error)}\n`, () =>
-      process.exit(exit.error),
-    );
+    // Errors from Temporal's native code have no stack.
+    const text = expected ? error.message : (error instanceof Error && error.stack) || String(error);
+    process.stderr.write(`epoxy: ${text}\n`, () => process.exit(exit.error));
   }
 }
