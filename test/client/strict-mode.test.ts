@@ -123,6 +123,14 @@ test("rejects NaN, which JSON would send as a delete", async (t) => {
   await assert.rejects(() => client.propose([{ kind: "set", key: "k", value: undefined as unknown as string }]), { code: "badRequest" });
 });
 
+test("rejects a timeout of NaN in calls, watches and caches", async (t) => {
+  const { client, seen } = await connect(t);
+  const options = { timeoutMs: Number.NaN };
+  for (const start of [() => client.get("k", options), () => client.cache("k", options), () => client.watch(options).next()])
+    await assert.rejects(start, { code: "badRequest", message: /timeoutMs must be a number of milliseconds, not NaN/ });
+  assert.deepEqual(seen, []);
+});
+
 test("undefined in expectOneOf matches an absent key", async (t) => {
   const { client } = await connect(t);
   const read = async () => (await client.get("k"))?.value as string;

@@ -66,7 +66,7 @@ export async function call<T>(transport: Transport, what: Call<T>): Promise<T> {
   const { endpoints, requestKeys, unsettled, closed } = transport;
   const { timeoutMs = transport.timeoutMs, signal } = what;
   const maxAttempts = Math.min(transport.maxAttempts, what.maxAttempts ?? Number.POSITIVE_INFINITY);
-  if (!Number.isFinite(timeoutMs)) throw unsent("badRequest", `timeoutMs must be a number of milliseconds, not ${timeoutMs}`);
+  if (!Number.isFinite(timeoutMs)) throw badTimeout(timeoutMs);
   const trial = what.effect === "keyed" || what.hedge === "write" ? endpoints.beginWrite() : null;
   const usualOrder = () => endpoints.order(what.needs === "local" ? "localOnly" : "ready");
   const order = trial === null ? usualOrder : () => [...new Set([trial, ...usualOrder()])];
@@ -254,6 +254,10 @@ async function sendWithToken<T>(
   cluster.served(response);
   requestKeys.syncTime(response.headers);
   return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);
+}
+
+export function badTimeout(timeoutMs: number): NothingHappened {
+  return unsent("badRequest", `timeoutMs must be a number of milliseconds, not ${timeoutMs}`);
 }
 
 function unsent(code: string, message: string, cause?: unknown): NothingHappened {

@@ -10,7 +10,7 @@ import { onAbort } from "../core/waiting.ts";
 import { type CallOptions, callNames, callOptionsOf } from "../kv/commands.ts";
 import { createLists } from "../kv/lists.ts";
 import { pinnedTo } from "../transport/endpoints.ts";
-import { call, type Transport } from "../transport/transport.ts";
+import { badTimeout, call, type Transport } from "../transport/transport.ts";
 import { driftShare, watchBatches } from "./watch.ts";
 
 export type CacheOptions = CallOptions & {
@@ -58,6 +58,7 @@ export function createCaches(transport: Transport) {
     checkOptions("cache", options, cacheNames);
     toBytes(prefix, "prefix");
     const { timeoutMs = transport.timeoutMs, signal } = callOptionsOf(options);
+    if (Number.isNaN(timeoutMs)) throw badTimeout(timeoutMs);
     const over = new AbortController();
     const end = () => over.abort();
     const signals = [transport.closed, ...(signal === undefined ? [] : [signal])];

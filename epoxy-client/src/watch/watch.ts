@@ -8,7 +8,7 @@ import type { BatchEvent, ProgressEvent, WatchEvent } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import { otherCluster, otherClusterCode } from "../transport/cluster-id.ts";
 import { isNotEpoxy, notEpoxyFailure, refusal } from "../transport/outcome.ts";
-import type { Transport } from "../transport/transport.ts";
+import { badTimeout, type Transport } from "../transport/transport.ts";
 import { inBatches } from "./batches.ts";
 import { parseEvents, type StreamEvent } from "./events.ts";
 import { IdleTimeout, withIdleTimeout } from "./idle-timeout.ts";
@@ -106,6 +106,7 @@ async function* watchAll(
 async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { endpoints, maxAttempts, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
+  if (Number.isNaN(timeoutMs)) throw badTimeout(timeoutMs);
   const { after, gapFirst } = options;
   const beganMs = runtime.nowMs();
   let position = after ?? (gapFirst === true ? unknownPosition : undefined);
