@@ -161,7 +161,8 @@ function sum(tallies: readonly Tally[]): Tally {
 }
 
 function measured({ latencyUs, refused, errors, fast, withPath }: Tally, seconds: number): Measured {
-  const at = (percent: number) => Math.round(latencyUs.getValueAtPercentile(percent) / 10) / 100;
+  // A percentile is the upper bound of its bucket, which can exceed the maximum.
+  const at = (percent: number) => Math.round(Math.min(latencyUs.getValueAtPercentile(percent), latencyUs.maxValue) / 10) / 100;
   return {
     count: latencyUs.totalCount,
     refused,

@@ -45,7 +45,7 @@ test("closed loops: every response is counted once, by datacenter, with its path
   assert.equal(each.length, 2);
   assert.equal(all.count, (each[0]?.count ?? 0) + (each[1]?.count ?? 0));
   assert.ok(all.count > 0 && all.errors === 0 && all.fastShare === 1);
-  assert.ok(all.p50Ms <= all.p99Ms && all.p99Ms <= all.p999Ms);
+  assert.ok(all.p50Ms <= all.p99Ms && all.p99Ms <= all.p999Ms && all.p999Ms <= all.maxMs);
 });
 
 test("clients are spread evenly, and the observer sees only the measured requests", async (t) => {
