@@ -106,7 +106,7 @@ async function* watchAll(
 async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { endpoints, maxAttempts, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
-  if (Number.isNaN(timeoutMs)) throw badTimeout(timeoutMs);
+  if (Number.isNaN(options.timeoutMs)) throw badTimeout(timeoutMs);
   const { after, gapFirst } = options;
   const beganMs = runtime.nowMs();
   let position = after ?? (gapFirst === true ? unknownPosition : undefined);
