@@ -6,12 +6,14 @@
  * variable in their environment. In both cases a daemon that starts its own session leaves the job.
  */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, constants as files, openSync } from "node:fs";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isatty } from "node:tty";
 import { CommandError } from "./exit.ts";
+import { startGuard } from "./job-guard.ts";
 import { listProcesses, type ProcessEntry } from "./process-table.ts";
 
 export type Job = {
@@ -39,7 +41,15 @@ const spawnFailures: Readonly<Record<string, string>> = {
 
 export function startJob([program = "", ...args]: readonly string[], { env, stdio, input, onLeftovers }: JobOptions): Job {
   const detached = !hasTerminal();
-  const child = spawn(program, args, { stdio, detached, env: { ...env, [marker]: "1" } });
+  const id = randomUUID();
+  const guard = detached ? startGuard(`${marker}=${id}`) : null;
+  let child: ChildProcess | undefined;
+  try {
+    child = spawn(program, args, { stdio, detached, env: { ...env, [marker]: id } });
+  } finally {
+    if (child?.pid === undefined) guard?.stop();
+    else guard?.watch(child.pid);
+  }
   const { pid } = child;
   const exited = once(child, "exit").then(
     ([code, name]) => (code as number | null) ?? 128 + constants.signals[name as NodeJS.Signals],
@@ -48,11 +58,10 @@ export function startJob([program = "", ...args]: readonly string[], { env, stdi
   );
   if (pid === undefined) return { signal: () => undefined, done: exited };
   if (input !== undefined) child.stdin?.on("error", () => undefined).end(input);
-  const guard = detached ? startGuard(pid) : null;
   const scan = createScan(child, pid);
   const done = exited.then(async (code) => {
     if (onLeftovers !== null) await untilEmpty(() => scan().members, onLeftovers);
-    guard?.kill("SIGKILL");
+    guard?.stop();
     return code;
   });
   return {
@@ -102,17 +111,6 @@ async function untilEmpty(members: () => readonly ProcessEntry[], onLeftovers: (
     }
     await sleep(waitMs);
   }
-}
-
-/**
- * Kills the group if this process dies, which the guard sees as the end of its input. Without it, a supervisor's SIGKILL to our process
- * group would miss the command, which is in another one.
- */
-function startGuard(group: number): ChildProcess {
-  const script = `read -r _; kill -s KILL -- -${group}`;
-  const guard = spawn("/bin/sh", ["-c", script], { stdio: ["pipe", "ignore", "ignore"], detached: true });
-  // An image without a shell runs the command unguarded.
-  return guard.on("error", () => undefined);
 }
 
 function hasTerminal(): boolean {

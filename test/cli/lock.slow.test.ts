@@ -136,6 +136,12 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       await until("the worker is gone", () => !isAlive(worker));
     }),
 
+    t.test("kills its command when it is killed while it starts the command", async () => {
+      const { prints } = lock(["early", "sh", "-c", 'echo "worker $$ runs"; kill -s KILL $PPID; sh worker.sh early']);
+      const worker = await prints(/worker (\d+) /);
+      await until("the worker is gone", () => !isAlive(worker));
+    }),
+
     t.test("does not wait for a daemon", async () => {
       const daemon = `require("child_process").spawn("sh", ["worker.sh", "daemon"], { detached: true, stdio: "ignore" }).unref()`;
       assert.equal(await lock(["daemon", process.execPath, "-e", daemon]).code, 0);
