@@ -48,12 +48,14 @@ export function connectionSettings({ address, namespace, apiKey }: Pick<Temporal
   };
 }
 
+export const isPrintableAscii = (value: string): boolean => !/[^ -~]/.test(value);
+
 /**
  * Each call asks `apiKey` for the current key. That function also fails the call if the key or a header is not printable ASCII, because
  * gRPC's own error would put the value in the log. It is no error of the settings, since reads and writes need no Temporal.
  */
 function authorizationOf(key: () => string | undefined, headers: object = {}): { apiKey?: () => string } {
-  const invalid = () => Object.entries({ "API key": key() ?? "", ...headers }).find(([, value]) => /[^ -~]/.test(value))?.[0];
+  const invalid = () => Object.entries({ "API key": key() ?? "", ...headers }).find(([, value]) => !isPrintableAscii(value))?.[0];
   const apiKey = () => {
     const name = invalid();
     if (name !== undefined) throw new Error(`the ${name} for Temporal has a character that is not printable ASCII: copy it again`);

@@ -4,6 +4,8 @@ import { once } from "node:events";
 import { createServer } from "node:http2";
 import { test } from "node:test";
 import { checkTemporal } from "../../cli/commands/doctor-services.ts";
+import { live } from "../../server/access/live.ts";
+import { Secret } from "../../server/access/secret.ts";
 import { GRPC } from "../../server/temporal/connection.ts";
 import { startWorker } from "../../server/temporal/worker.ts";
 import { noLog } from "../support/log.ts";
@@ -11,7 +13,7 @@ import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeReplica } from "./fake-replica.ts";
 
 /** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` is true, or a gRPC status code. */
-async function startOnStub(t, isDenied, reports = []) {
+async function startOnStub(t, isDenied, reports = [], apiKey = undefined) {
   const [errors, stop] = [[], new AbortController()];
   let isPolled = false;
   const temporal = createServer().on("stream", (stream, request) => {
@@ -31,7 +33,7 @@ async function startOnStub(t, isDenied, reports = []) {
   await once(temporal.listen(0, "127.0.0.1").unref(), "listening");
   const address = `127.0.0.1:${temporal.address().port}`;
   const worker = startWorker({
-    settings: { cluster: "denied", address, namespace: "default" },
+    settings: { cluster: "denied", address, namespace: "default", apiKey },
     replica: fakeReplica(),
     log: { ...noLog, warn: ({ error }) => errors.push(error) },
     signal: stop.signal,
@@ -49,9 +51,12 @@ async function startOnStub(t, isDenied, reports = []) {
 test("the worker starts although its connection for the search attributes fails at first", async (t) => {
   let attempts = 0;
   const isFromNode = (headers) => headers["user-agent"].includes("grpc-node");
-  const { errors } = await startOnStub(t, (method, headers) => method === "GetSystemInfo" && isFromNode(headers) && attempts++ === 0);
+  const { address, errors } = await startOnStub(
+    t,
+    (method, headers) => method === "GetSystemInfo" && isFromNode(headers) && attempts++ === 0,
+  );
   assert.equal(attempts, 2);
-  assert.deepEqual(errors, ["Failed to connect to Temporal server"]);
+  assert.deepEqual(errors, [`Temporal at ${address} refuses: unauthorized`]);
 });
 
 test("the worker retries the creation of missing search attributes, and is not ready meanwhile", async (t) => {
@@ -84,4 +89,24 @@ test("the worker and doctor report a denial, and the worker recovers when it end
 
   isDenied = false;
   await until("Temporal counts as reachable again", () => reports.at(-1) === true);
+});
+
+test("the worker polls with the previous API key while a reloaded one is invalid, and then with a valid one", async (t) => {
+  const before = process.env;
+  process.env = { ...before, TEMPORAL_TLS: "false" };
+  t.after(() => {
+    process.env = before;
+  });
+  const [apiKey, sent] = [live(new Secret("first")), []];
+  const record = (method, { authorization }) => void (method === "PollActivityTaskQueue" && sent.push(authorization));
+  const { errors } = await startOnStub(t, record, [], apiKey);
+
+  apiKey.set(new Secret("hidden\u200b\n"));
+  await until("the key is named", () => errors.some((error) => /the API key for Temporal has a character/.test(error)));
+  const polls = sent.length;
+  await until("it polls again", () => sent.length > polls);
+  apiKey.set(new Secret("second"));
+  await until("it sends the new key", () => sent.includes("Bearer second"));
+  assert.deepEqual([...new Set(sent)], ["Bearer first", "Bearer second"]);
+  assert.doesNotMatch(errors.join(), /hidden/);
 });
