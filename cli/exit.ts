@@ -38,6 +38,11 @@ export function messageOf(error: unknown): string {
   return error instanceof RequestError && isAddressWrong(error) && !text.includes(error.endpoint) ? `${error.endpoint}: ${text}` : text;
 }
 
+/** Errors from Temporal's native code have no stack. */
+export function stackOf(error: unknown): string {
+  return (error instanceof Error && error.stack) || String(error);
+}
+
 /** A 404 that is about the path, or that has no code because it is not Epoxy's. */
 function isAddressWrong(error: RequestError): boolean {
   return error.code === "http404" || isUnknownPath(error);

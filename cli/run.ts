@@ -2,7 +2,7 @@
 
 import { type Command, CommanderError } from "commander";
 import { RequestError } from "../epoxy-client/src/core/errors.ts";
-import { exit, exitCodeOf, hintOf, messageOf } from "./exit.ts";
+import { exit, exitCodeOf, hintOf, messageOf, stackOf } from "./exit.ts";
 import { translateForeignCommand } from "./foreign-commands.ts";
 import { io } from "./io.ts";
 import { json, line, note, printed } from "./output.ts";
@@ -63,5 +63,5 @@ function explain(error: unknown, command: string | undefined): void {
   note(`epoxy: ${messageOf(error)}`);
   const hint = hintOf(error, command);
   if (hint !== null) note(hint);
-  if (io().env["EPOXY_DEBUG"] !== undefined && error instanceof Error) note(String(error.stack));
+  if (io().env["EPOXY_DEBUG"] !== undefined && error instanceof Error) note(stackOf(error));
 }

@@ -1,4 +1,4 @@
-import { exit } from "../exit.ts";
+import { exit, stackOf } from "../exit.ts";
 
 /**
  * Runs a server or worker, and then ends the process. Without that, open connections would keep a failed server alive, and a server that
@@ -10,8 +10,7 @@ export async function endOnFailure(run: () => Promise<void>): Promise<void> {
     process.exit(exit.done);
   } catch (error) {
     const expected = error instanceof Error && "code" in error && error.name === "EpoxyError";
-    // Errors from Temporal's native code have no stack.
-    const text = expected ? error.message : (error instanceof Error && error.stack) || String(error);
+    const text = expected ? error.message : stackOf(error);
     process.stderr.write(`epoxy: ${text}\n`, () => process.exit(exit.error));
   }
 }

@@ -7,7 +7,7 @@ import { createProgress, createProgressLine } from "../dev/progress.ts";
 import { stayUp } from "../dev/stay-up.ts";
 import { stopOnSignals } from "../dev/stop-on-signals.ts";
 import type { Died } from "../dev/supervised.ts";
-import { type ExitCode, exit } from "../exit.ts";
+import { type ExitCode, exit, stackOf } from "../exit.ts";
 import { note } from "../output.ts";
 import { createStage, DemoFailure, type Stage, say, title } from "./stage.ts";
 import { addDatacenter, loseAndHeal, passLock, raceForKeys, readNearby, verifyAll, writeEverywhere } from "./steps.ts";
@@ -69,7 +69,7 @@ async function tour(stage: Stage): Promise<ExitCode> {
     } catch (error) {
       if (stage.signal.aborted) return exit.error;
       say(`   FAILED: ${error instanceof Error ? error.message : String(error)}`);
-      if (!(error instanceof DemoFailure) && error instanceof Error) note(String(error.stack));
+      if (!(error instanceof DemoFailure) && error instanceof Error) note(stackOf(error));
       note(`   The logs are in ${stage.cluster.folder}/logs`);
       return exit.error;
     }

@@ -5,7 +5,7 @@ import { ListenError } from "../../server/http/listen.ts";
 import { keep } from "../../server/settings/read-file.ts";
 import type { Flags } from "../../server/settings/sources.ts";
 import type { Lifecycle } from "../../server/stop-on-signals.ts";
-import { exit, UsageError } from "../exit.ts";
+import { exit, stackOf, UsageError } from "../exit.ts";
 import type { FromChild, PassedFiles, Role, ToChild } from "./messages.ts";
 
 export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): Promise<void> {
@@ -66,5 +66,5 @@ function failureOf(error: unknown): FromChild {
   if (error instanceof UsageError || error instanceof ListenError) return { kind: "failed", cause: error.message, isPermanent: true };
   // A wrong identity and a refused bootstrap are badRequest. An unavailable store has other codes.
   if (error instanceof EpoxyError) return { kind: "failed", cause: error.message, isPermanent: error.code === "badRequest" };
-  return { kind: "failed", cause: (error instanceof Error && error.stack) || String(error), isPermanent: false };
+  return { kind: "failed", cause: stackOf(error), isPermanent: false };
 }
