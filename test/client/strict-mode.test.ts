@@ -131,6 +131,17 @@ test("rejects a timeout of NaN in calls, watches and caches", async (t) => {
   assert.deepEqual(seen, []);
 });
 
+test("a watch ignores the client's default timeout of NaN", async (t) => {
+  const { url, seen } = await startFront(t);
+  const client = steadyClient({ endpoints: [url], timeoutMs: Number.NaN });
+  t.after(() => client.close());
+  const stop = new AbortController();
+  const next = client.watch({ signal: stop.signal }).next();
+  await Promise.race([next, until("the watch is requested", () => seen.some((request) => request.url.startsWith("/v1/watch")))]);
+  stop.abort();
+  assert.equal((await next).done, true);
+});
+
 test("undefined in expectOneOf matches an absent key", async (t) => {
   const { client } = await connect(t);
   const read = async () => (await client.get("k"))?.value as string;
