@@ -9,7 +9,8 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { launcher } from "../../cli/package-root.ts";
 import { configFolder } from "../support/certificates.ts";
-import { freeBase, isRunning } from "../support/cluster.ts";
+import { isRunning } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { runCli } from "./api-stub.ts";
@@ -24,9 +25,7 @@ type LogLine = {
 };
 
 async function setUp(t: TestContext, more: object = {}) {
-  // The ports stay unused for seconds, so they are neither ephemeral ones nor those of a test cluster.
-  const base = (await freeBase()) + 150;
-  const [apiListen, peerListen, metricsListen, temporal] = [0, 1, 2, 3].map((offset) => `127.0.0.1:${base + offset}`);
+  const [apiListen, peerListen, metricsListen, temporal] = (await freePorts(4)).map((port) => `127.0.0.1:${port}`);
   const folder = configFolder(t, {});
   const socket = join(folder.folder, "redis.sock");
   const settings = { name: "paris", store: `unix:${socket}`, apiListen, peerListen, metricsListen, temporal, ...more };

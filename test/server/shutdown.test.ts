@@ -7,7 +7,7 @@ import { Redis } from "ioredis";
 import { MULTIPLEXED_PATH } from "../../server/routes/multiplexed.ts";
 import { runServer } from "../../server/run-server.ts";
 import { loadSettings } from "../../server/settings/settings.ts";
-import { freeBase } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { until } from "../support/steady-cluster.ts";
 import { useSteadySystemClock } from "../support/steady-server.ts";
@@ -16,9 +16,7 @@ async function setUp(t: TestContext, shutdownDelayMs: number) {
   useSteadySystemClock(t);
   const redis = await startRedis();
   t.after(() => redis.stop());
-  // The ports stay unused during the bootstrap, so they are neither ephemeral ones nor those of another test.
-  const base = (await freeBase()) + 160;
-  const [apiListen, peerListen, temporal] = [0, 1, 2].map((offset) => `127.0.0.1:${base + offset}`);
+  const [apiListen, peerListen, temporal] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const flags = { redis: redis.url, apiListen, peerListen, temporal, logLevel: "silent", bootstrap: true };
   const settings = loadSettings({ flags, environment: { EPOXY_SHUTDOWN_DELAY_MS: String(shutdownDelayMs) } });
   const send = (path: string, init?: RequestInit) => fetch(`http://${apiListen}${path}`, init);

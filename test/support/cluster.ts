@@ -11,6 +11,7 @@ import type { ClusterView } from "../../cli/dev/view.ts";
 import { type Api, apiAt, sendOnce } from "./api.ts";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
+import { reserve } from "./ports.ts";
 import { hangTimeoutMs, scaled } from "./wait.ts";
 
 export const launcher = fileURLToPath(new URL("../../cli/epoxy.mjs", import.meta.url));
@@ -194,10 +195,11 @@ function handleOf(running: Running): TestCluster {
   };
 }
 
-/** Finds a free port range. The search starts at a varying place, because other tests may be starting clusters too. */
+/** Finds a free port range, which no other test process gets while this one runs. */
 export async function freeBase(): Promise<number> {
   for (let i = 0; i < portRanges; i++) {
     const base = firstPort + portStep * ((process.pid + i) % portRanges);
+    if (!(await reserve(base))) continue;
     const taken = await Promise.all(Array.from({ length: portsEach }, (_, i) => portIsTaken(base + i)));
     if (!taken.includes(true)) return base;
   }

@@ -1,6 +1,5 @@
 /** A real Patroni cluster with the files of deploy/postgres, and an address that follows its primary. Its DCS is Patroni's own Raft. */
 import type { ChildProcess } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, copyFileSync, existsSync, openSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -8,13 +7,13 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { epoxyRoleUrl, postgresPassword, postgresProgramsFor } from "../../cli/dev/postgres-files.ts";
 import { killPostgres } from "../../cli/dev/postgres-processes.mjs";
-import { portIsTaken } from "../../cli/dev/processes.ts";
 import { spawnCommand } from "../../cli/dev/spawn.ts";
 import { giveToPostgresUser, postgresUser } from "../../cli/dev/unprivileged.ts";
 import { packageRoot } from "../../cli/package-root.ts";
 import { findPatroni } from "../../scripts/tools.mjs";
 import { dataRoot } from "./data-root.ts";
 import { deleteAtExit, killAtExit } from "./leftovers.ts";
+import { freePorts } from "./ports.ts";
 import { startPostgresProxy } from "./postgres-proxy.ts";
 import { scaled, until } from "./wait.ts";
 
@@ -54,7 +53,7 @@ export type Node = {
 export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
   const folder = await mkdtemp(join(dataRoot, "epoxy-patroni-"));
   deleteAtExit(folder);
-  const [raftPort, ...ports] = await lowPorts(1 + 2 * size);
+  const [raftPort, ...ports] = await freePorts(1 + 2 * size);
   const nodes = Array.from({ length: size }, (_, i) => ({ name: `node${i}`, port: ports[2 * i], api: `127.0.0.1:${ports[2 * i + 1]}` }));
   const raft = `127.0.0.1:${raftPort}`;
   writeFileSync(join(folder, "raft.yml"), JSON.stringify({ raft: { self_addr: raft, data_dir: join(folder, "raft") } }));
@@ -109,13 +108,6 @@ export async function startPatroni(size: 1 | 2): Promise<TestPatroni> {
     timeline: async () => (await (await fetch(`http://${(await settled()).primary.api}/patroni`)).json()).timeline,
     stop,
   };
-}
-
-/** Free ports below the ephemeral ones and those of test clusters, so that no other test takes one while its node is down. */
-export async function lowPorts(count: number): Promise<number[]> {
-  const ports: number[] = [];
-  for (let port = randomInt(12_000, 16_000); ports.length < count; port++) if (!(await portIsTaken(port))) ports.push(port);
-  return ports;
 }
 
 /** The node that passes one of Patroni's health checks for load balancers. */

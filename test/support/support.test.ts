@@ -1,13 +1,19 @@
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { test } from "node:test";
+import { promisify } from "node:util";
 import { freePorts } from "./ports.ts";
 import { startRedis } from "./redis.ts";
 
-test("free ports differ", async () => {
-  const ports = await freePorts(20);
-  assert.equal(new Set(ports).size, 20);
+test("free ports differ, also from those of another process, and are not ephemeral", async () => {
+  const code = `import("${new URL("ports.ts", import.meta.url)}").then(async (m) => console.log(JSON.stringify(await m.freePorts(200))))`;
+  const own = await freePorts(200);
+  const { stdout } = await promisify(execFile)(process.execPath, ["--import", "tsx", "-e", code]);
+  const ports = [...own, ...JSON.parse(stdout)];
+  assert.equal(new Set(ports).size, 400);
+  assert.ok(Math.max(...ports) < 32_768);
 });
 
 test("Redis keeps what it acknowledged over a kill, and leaves nothing behind", async (t) => {

@@ -7,7 +7,7 @@ import { type TestContext, test } from "node:test";
 import { parse, stringify } from "lossless-json";
 import { READ_VERBS, VERBS } from "../../../consul/rules/verbs.ts";
 import { createRng, type Rng } from "../../../sim/random.ts";
-import { lowPorts } from "../../support/patroni.ts";
+import { freePorts } from "../../support/ports.ts";
 import { seed } from "../../support/seed.ts";
 import { gatewayToken, startGateways } from "./gateways.ts";
 import { createShell, needs } from "./shell.ts";
@@ -139,7 +139,7 @@ function createCaller(nextAddress: () => string) {
 
 async function startConsul(t: TestContext): Promise<string> {
   const { start, write } = createShell(t);
-  const [http, server, lan] = await lowPorts(3);
+  const [http, server, lan] = await freePorts(3);
   const ports = { http, server, serf_lan: lan, serf_wan: -1, dns: -1, grpc: -1 };
   write("agent.json", stringify({ ports, disable_update_check: true, disable_anonymous_signature: true, connect: { enabled: false } }));
   const agent = start("consul agent -dev -node=reference -bind=127.0.0.1 -client=127.0.0.1 -log-level=warn -config-file=agent.json");

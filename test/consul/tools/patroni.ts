@@ -15,7 +15,8 @@ import { reportCounts } from "../../../scripts/counts.mjs";
 import { systemClock } from "../../../server/clock.ts";
 import { dataRoot } from "../../support/data-root.ts";
 import { deleteAtExit } from "../../support/leftovers.ts";
-import { createProcesses, lowPorts, type Node, writeFiles } from "../../support/patroni.ts";
+import { createProcesses, type Node, writeFiles } from "../../support/patroni.ts";
+import { freePorts } from "../../support/ports.ts";
 import { sql, sqlValue } from "../../support/postgres-admin.ts";
 import { servedCluster } from "../../support/served-cluster.ts";
 import { startTcpRelay } from "../../support/tcp-relay.ts";
@@ -79,7 +80,7 @@ async function startDatacenters(t: TestContext) {
   t.after(() => Promise.all(nodes.map(({ name }) => processes.kill(name))));
   const { cluster, places } = await servedCluster(t, { tokens, clock: systemClock }, { clock: systemClock });
   const network = createNetwork(t);
-  const ports = await lowPorts(2 * DATACENTERS.length);
+  const ports = await freePorts(2 * DATACENTERS.length);
   const gateways = [];
   for (const own of DATACENTERS) {
     const linkTo = async (other: number) => `http://${await network.link(Number(new URL(places[other].apiUrl).port), own, other)}`;

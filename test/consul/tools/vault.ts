@@ -17,7 +17,7 @@ import { installPrograms } from "../../../scripts/setup/install-programs.mjs";
 import { vault } from "../../../scripts/setup/programs.mjs";
 import { createProgress } from "../../../scripts/setup/progress.mjs";
 import { setup } from "../../../scripts/setup.mjs";
-import { lowPorts } from "../../support/patroni.ts";
+import { freePorts } from "../../support/ports.ts";
 import { eventually, scaled } from "../../support/wait.ts";
 import { startGateways } from "./gateways.ts";
 import { blockWith, tokenOf } from "./guide.ts";
@@ -35,7 +35,7 @@ const [installed] = await installPrograms({ progress, signal: new AbortControlle
 assert.ok(installed.path, `Vault is missing. ${vault.how} ${[...installed.failures].join("\n")}`);
 
 async function startVault(t: TestContext, gateway: string, variables = {}) {
-  const [port, clusterPort] = await lowPorts(2);
+  const [port, clusterPort] = await freePorts(2);
   const shell = createShell(t, variables);
   const settings = blockWith("disable_registration", [gateway])
     .replace("https://10.1.0.5:8200", `http://127.0.0.1:${port}`)
