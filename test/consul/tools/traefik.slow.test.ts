@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { type TestContext, test } from "node:test";
 import { parse, stringify } from "yaml";
-import { freePorts } from "../../support/ports.ts";
+import { freePort } from "../../support/ports.ts";
 import { gatewayToken, startGateways } from "./gateways.ts";
 import { blockWith, tokenOf } from "./guide.ts";
 import { createShell, needs } from "./shell.ts";
@@ -22,7 +22,7 @@ test("Traefik loads a route, and follows its change and its deletion in other da
     operator.run(blockWith("PathPrefix", addresses).replace(/http:\/\/\S+/, await startBackend(t, body)));
   await routeTo("first");
 
-  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const address = `127.0.0.1:${await freePort()}`;
   const { providers } = parse(blockWith("rootKey", addresses));
   providers.consul.token = tokenOf("Traefik");
   const global = { checkNewVersion: false, sendAnonymousUsage: false };
