@@ -16,6 +16,7 @@ import { eventually, hangTimeoutMs, until } from "../support/wait.ts";
 import { spawnCli } from "./api-stub.ts";
 
 const hasScript = spawnSync("script", ["--version"], { encoding: "utf8" }).stdout?.includes("util-linux") === true;
+const linuxOnly = { skip: process.platform !== "linux" && "needs Linux" };
 const isAlive = (pid: number): boolean => listProcesses().some((each) => each.pid === pid);
 
 /** Scripts run in the test's folder. Their loops end when it is removed, so a failed test leaves no process behind. */
@@ -27,6 +28,10 @@ const scripts = {
     ulimit -c 0; echo ready; while [ -e worker.sh ]; do sleep 0.1; done`,
   "prompts.sh": `echo ready; read -r a; read -r b < /dev/tty; trap 'echo interrupted; stop=1' INT; echo "read $a $b"
     while [ -e worker.sh ] && [ -z "$stop" ]; do sleep 0.1; done; sleep 1; exit 6`,
+  /** `timeout` starts a process group, and `setsid` a session. */
+  "groups.sh": `trap '' USR2; timeout 600 env -i sh -c "trap '' USR2; . ./worker.sh" &
+    trap 'echo got USR2' USR2; setsid sh -c 'echo "daemon $$ runs"; while [ -e worker.sh ]; do sleep 0.1; done' &
+    while [ -e worker.sh ]; do sleep 0.1; done`,
   /** The worker is an orphan from the start. */
   "orphan.sh": `(sh worker.sh orphan &); echo "epoxy $PPID."; while [ -e worker.sh ]; do sleep 0.1; done`,
 };
@@ -135,6 +140,26 @@ test("epoxy lock", { concurrency: 3 }, async (t) => {
       child.kill("SIGKILL");
       await until("the worker is gone", () => !isAlive(worker));
     }),
+
+    ...[[], [process.execPath, launcher, "lock", "inner"]].map((inner) =>
+      t.test(
+        `kills all groups of its ${inner.length > 0 ? "nested " : ""}command, but no daemon, when it is killed`,
+        linuxOnly,
+        async () => {
+          const { child, prints } = lock([`groups-${inner.length}`, ...inner, "sh", "groups.sh"]);
+          const worker = await prints(/worker (\d+) /);
+          const daemon = await prints(/daemon (\d+) /);
+          // A forwarded signal shows that the start is over.
+          child.kill("SIGUSR2");
+          await prints(/got USR2/);
+          const children = listProcesses().filter(({ parent }) => parent === child.pid);
+          assert.ok(isAlive(worker));
+          child.kill("SIGKILL");
+          await until("the worker and the guard are gone", () => ![worker, ...children.map(({ pid }) => pid)].some(isAlive));
+          assert.ok(isAlive(daemon));
+        },
+      ),
+    ),
 
     t.test("kills its command when it is killed while it starts the command", async () => {
       const { prints } = lock(["early", "sh", "-c", 'echo "worker $$ runs"; kill -s KILL $PPID; sh worker.sh early']);
