@@ -80,7 +80,7 @@ export const steps: readonly Step[] = [
   {
     name: "simulator",
     what: "Simulated clusters under random faults",
-    limit: "A voter's loss just before an epoch that needs it becomes a crash.",
+    limit: "A voter that is lost just before an epoch that needs it is restarted.",
     commands: Array(2).fill("npm run sim -- --seeds SEEDS --from FROM"),
     seeds: 250,
     program: "sim/main.ts",
