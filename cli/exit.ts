@@ -74,7 +74,7 @@ export function tlsHintOf({ cause }: RequestError): string | null {
   return tlsHints.find(([codes]) => codes.test(code))?.[1] ?? null;
 }
 
-const reading = new Set(["get", "history", "list", "watch", "status", "instance"]);
+const reading = new Set(["get", "history", "list", "watch", "status", "instance", "verify"]);
 
 /** Advice to print after the message. @param command the name of the command */
 export function hintOf(error: unknown, command = ""): string | null {

@@ -4,7 +4,7 @@ import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
 import { checkLag, checkLogBound, checkPurging, checkSpace } from "./growth-checks.ts";
-import { type Advisory, type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
+import { type Advisory, type Health, hasLostRecords, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
 
 /** Whether to report what the servers know of these services, because they are not checked directly. */
 export type FromServers = { readonly store: boolean; readonly temporal: boolean };
@@ -22,6 +22,7 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
     ...certificates,
     ...members.flatMap(checkSettings),
     ...members.flatMap(checkAdvisories),
+    ...checkDifferences(members),
     ...members.flatMap((each) => [...checkLag(checkNameOf(each), each), ...checkSpace(checkNameOf(each), each)]),
     ...checkVersions(members),
     checkFormat(cluster, members),
@@ -160,7 +161,7 @@ function checkRunning(name: string, member: Health, { members }: Survey): Findin
   const waitsForOthers = conditionOf(member, members) === "no quorum" && voters.filter(isOut).length * 2 >= voters.length;
   const secondsAhead = Math.round((member.clockAheadMs ?? 0) / 1_000);
   // A learner need not be ready. A voter must be, even while it resyncs and reports that it is learning.
-  const isAsExpected = member.ready || waitsForOthers || (member.status !== "active" && !member.votes);
+  const isAsExpected = member.ready || waitsForOthers || (member.status !== "active" && !member.votes && !hasLostRecords(member));
   return [
     finding(
       name,
@@ -194,7 +195,19 @@ function isAboutClock({ code }: Advisory): boolean {
 
 function checkAdvisories(member: Health): Finding[] {
   const { advisories = [], store } = member;
-  return advisories.map((each) => warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message));
+  return advisories
+    .filter((each) => !isDifference(each))
+    .map((each) => warning(`${checkNameOf(member)} ${isAboutClock(each) ? "clock skew" : store}`, each.message));
+}
+
+function isDifference({ code }: Advisory): boolean {
+  return code === "recordsDiffer";
+}
+
+/** Every server compares all datacenters, so several report the same difference. */
+function checkDifferences(members: readonly Health[]): Finding[] {
+  const messages = members.flatMap(({ advisories = [] }) => advisories.filter(isDifference).map(({ message }) => message));
+  return [...new Set(messages)].map((message) => warning("stored records", message));
 }
 
 function checkWorker(member: Health): Finding[] {

@@ -165,3 +165,8 @@ export function hasStoreFault(member: Health): boolean {
 export function isOneOf(code: string, ...known: readonly ProblemCode[]): boolean {
   return known.includes(code as ProblemCode);
 }
+
+/** Such a datacenter serves no clients, but usually still votes. */
+export function hasLostRecords({ problemCodes, ownProblemCodes }: Health): boolean {
+  return [...problemCodes, ...(ownProblemCodes ?? [])].some((code) => isOneOf(code, "recordsLost"));
+}

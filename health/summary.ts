@@ -1,6 +1,6 @@
 /** The one line of `status`, `doctor` and the console that says what is wrong with the cluster, and what that means for writes. */
 import { type Condition, conditionOf, VOTING } from "./condition.ts";
-import type { Health } from "./member.ts";
+import { type Health, hasLostRecords } from "./member.ts";
 
 /** `degraded`: writes work, but a datacenter has a problem. `unavailable`: no voter is known to accept writes. */
 export type Summary = { readonly state: "healthy" | "degraded" | "unavailable"; readonly text: string };
@@ -45,7 +45,8 @@ function faultsOf(members: readonly Classified[], hasQuorum: boolean): string[] 
   return [
     ...is("down"),
     ...is("unreachable", "unreachable from here"),
-    ...is("not ready"),
+    ...fault((member) => member.condition === "not ready" && !hasLostRecords(member), "is not ready", "are not ready"),
+    ...has(hasLostRecords, "lost records"),
     ...(hasQuorum ? is("no quorum", "partitioned from the other voters") : []),
     ...fault(({ condition }) => condition === "not reached by peers", "is not reached by its peers", "are not reached by their peers"),
     ...is("catching up"),
@@ -72,8 +73,9 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
   // A voter that its peers do not reach helps none of them, but its own requests can still get a quorum.
   const [unreached] = having("not reached by peers");
   if (voting.length === 0 && unreached !== undefined) return { writable: true, text: `${unreached.name} still reports a quorum` };
-  // A voter without a quorum of its own still votes for the peers that reach it.
-  const reachedBy = ({ hears }: Classified) => having("no quorum").filter(({ id }) => hears?.heard.includes(id));
+  // A voter without a quorum of its own, or with lost records, still votes for the peers that reach it.
+  const notServing = voters.filter((voter) => voter.condition === "no quorum" || hasLostRecords(voter));
+  const reachedBy = ({ hears }: Classified) => notServing.filter(({ id }) => hears?.heard.includes(id));
   const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);
   const failed = voters.filter((voter) => ![...usable, ...stillVoting, ...unknown].includes(voter));
   const remedy = recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);

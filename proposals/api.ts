@@ -3,6 +3,7 @@
  */
 
 import type { ProblemCode } from "../protocol/codes.ts";
+import type { Difference } from "../protocol/comparison.ts";
 import type { ReplicaStatus, ReplyEnvelope, RequestEnvelope, RequestHeader } from "../protocol/messages.ts";
 import type { MemberFields } from "../protocol/parse-member.ts";
 import type {
@@ -136,8 +137,24 @@ export type ReplicaReport = {
   /** Set from the freeze of this replica's epoch until it has activated the next one. */
   readonly frozenEpoch: FrozenEpoch | null;
   readonly log: LogReport;
+  readonly verification?: VerificationReport;
   /** The number of own instances that clients of this process are waiting for. */
   readonly inFlight: number;
+};
+
+/** The first differences that this process knows, and when its background comparison last finished a pass with all members. */
+export type VerificationReport = { readonly differences: readonly Difference[]; readonly completedAtMs: number | null };
+
+/** The result of comparing one range of the state index. */
+export type ComparedPage = {
+  readonly differences: readonly Difference[];
+  /** The records that were written too often to be compared. */
+  readonly changing: readonly string[];
+  /** `unverified` says why a member took no part. */
+  readonly members: readonly { readonly replica: ReplicaId; readonly hasLoss: boolean; readonly unverified: string | null }[];
+  /** The number of records that this replica has in the range. */
+  readonly count: number;
+  readonly next: string | null;
 };
 
 /** An instance that is not decided here. The sweep recovers it when it is this replica's turn. */
@@ -253,6 +270,12 @@ export type Replica = {
   reportNow(): Promise<ReplicaReport>;
   /** The instances that this process has seen undecided for at least this long, the oldest first. From memory. */
   stuck(atLeastMs: number): readonly StuckInstance[];
+  /** Compares a page of records with all members but `skip`. The first page is from "" (spec/INTEGRITY.md). @throws EpoxyError notReady */
+  verifyPage(input: { readonly from: string; readonly skip?: readonly number[] }): Promise<ComparedPage>;
+  /** Searches the whole store for proof of a loss. @throws EpoxyError notReady */
+  scanStore(): Promise<void>;
+  /** Serves again without the lost records. False if none are known. @throws EpoxyError badRequest if that is not safe, notReady */
+  acceptLoss(): Promise<boolean>;
   chain(): Promise<readonly ChainLink[]>;
   /** Loads this replica's identity and starts its background loops. It votes once the others have verified its storage: see `problems`. */
   start(): Promise<void>;

@@ -9,6 +9,8 @@ import { awaitOutcome } from "./execution/outcome.ts";
 import { createProgressStep } from "./execution/progress.ts";
 import { type ClosedHours, createClosedHours } from "./idempotency/closed-hours.ts";
 import { createTimestamps, type Timestamps } from "./idempotency/timestamps.ts";
+import { createLossMark, type LossMark } from "./integrity/loss-mark.ts";
+import { createVerifier, type Verifier } from "./integrity/verifier.ts";
 import { createLeaseAdmission } from "./leases/admission.ts";
 import { type ClusterStatus, createClusterStatus } from "./leases/cluster-status.ts";
 import { createLeaseCounts } from "./leases/counts.ts";
@@ -77,6 +79,8 @@ export type Parts = {
   readonly peerCounters: PeerCounters;
   readonly heartbeats: ProcessHeartbeats;
   readonly backoff: Backoff;
+  readonly lossMark: LossMark;
+  readonly verifier: Verifier;
   readonly tombstoneCounter: TombstoneCounter;
   readonly purgeTombstones: () => Promise<void>;
   readonly advanceProgress: () => Promise<void>;
@@ -143,6 +147,8 @@ export function createParts(ports: Ports, options: ProcessOptions): Parts {
     peerCounters: createPeerCounters(ctx),
     heartbeats,
     backoff,
+    lossMark: createLossMark(ctx),
+    verifier: createVerifier(ctx),
     tombstoneCounter: createTombstoneCounter(ctx),
     purgeTombstones: createPurgeStep(ctx, { propose, reader, closedHours }),
     advanceProgress: createProgressStep(ctx, { openColumns: recovery.openColumns, advertisedFloor: syncer.advertisedFloor }),

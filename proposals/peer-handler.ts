@@ -20,7 +20,7 @@ import type { Frontier, InstanceId, ReplicaId } from "../protocol/types.ts";
 import { impliedCommit } from "../protocol/voter-commit.ts";
 import type { Sender } from "./api.ts";
 import { learnChain } from "./core/chain.ts";
-import { applyWrites, type Context } from "./core/context.ts";
+import { applyWrites, assertNoLoss, type Context } from "./core/context.ts";
 import { REMOVED, UNKNOWN } from "./core/health.ts";
 import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { isReceivingSnapshot } from "./core/identity-cache.ts";
@@ -28,6 +28,7 @@ import { about, instanceOf } from "./core/log-subject.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
 import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
+import { handleInspect } from "./integrity/inspect.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
 import type { LogBound } from "./membership/log-bound.ts";
@@ -181,10 +182,13 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
       return ctx.votingGuard.suspension() === null ? handleClose(ctx, request) : noVote(ctx);
     case "snapshotPage":
       assertSource(ctx);
+      assertNoLoss(ctx);
       return handleSnapshotPage(ctx, request.cursor);
     case "snapshotChanges":
       assertSource(ctx);
       return handleChanges(ctx, request.after);
+    case "inspect":
+      return handleInspect(ctx, request);
     default:
       return unreachable(request);
   }
@@ -220,7 +224,9 @@ async function handleReadIndex(ctx: Context, { epoch, footprints }: PeerRequestO
 
 function handleChanges(ctx: Context, after: string): Promise<PeerReply> {
   const epoch = parseEndPosition(after);
-  return epoch === null ? handleSnapshotChanges(ctx, after) : handleEndDigest(ctx, epoch);
+  if (epoch !== null) return handleEndDigest(ctx, epoch);
+  assertNoLoss(ctx);
+  return handleSnapshotChanges(ctx, after);
 }
 
 function parseArgument(text: string): unknown {

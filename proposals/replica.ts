@@ -25,8 +25,10 @@ import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
 import { quorumReachable } from "./core/reachable.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
+import { acceptLoss } from "./integrity/accept-loss.ts";
+import { scanStore } from "./integrity/inspect.ts";
 import { readStore, startLoops, syncStep } from "./loops.ts";
-import { formingProblem, onceFormed } from "./membership/formation.ts";
+import { formingProblem, whileServing } from "./membership/formation.ts";
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
 import { coordinatorOf, expect, reportStatus } from "./membership/report-status.ts";
@@ -41,6 +43,8 @@ import { within } from "./timers.ts";
 export type ReplicaOptions = ProcessOptions & {
   /** "sync" is for a worker process: a server process of the same replica runs all loops. */
   readonly loops: "all" | "sync";
+  /** The interval between two pages of the background comparison. Default: 0, which turns it off. */
+  readonly verifyIntervalMs?: number;
 };
 
 type ClientMethods = Pick<Replica, "propose" | "read" | "list" | "readIfFresh" | "listIfFresh" | "keepPrevious"> & Parts["leases"]["api"];
@@ -50,7 +54,7 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
   const { ctx, reader } = parts;
   let loops: readonly Promise<void>[] = [];
   return {
-    ...onceFormed<ClientMethods>(ctx, {
+    ...whileServing<ClientMethods>(ctx, {
       propose: parts.propose,
       read: reader.read,
       list: (input) => list(ctx, reader, input),
@@ -71,14 +75,18 @@ export function createReplica(ports: Ports, options: ReplicaOptions): Replica {
       await within(ctx.clock, ctx.limits.syncEveryMs, readStore(parts)).catch(stopOrLog(ctx, "the store could not be read for a report"));
       return report(parts);
     },
+    verifyPage: parts.verifier.verifyPage,
+    scanStore: () => scanStore(ctx),
+    acceptLoss: () => acceptLoss(ctx, parts.lossMark),
     stuck: parts.recovery.stuckFor,
     chain: async () => (await ctx.store.read("chain", [""]))[0]?.links ?? [],
     async start() {
+      await parts.lossMark.load();
       await loadIdentity(ctx);
       await assignIncarnation(ctx);
       await loadMembers(ctx);
       await parts.peerCounters.load();
-      loops = startLoops(parts, options.loops);
+      loops = startLoops(parts, options.loops, options.verifyIntervalMs);
     },
     async stop() {
       ctx.stop.abort();
@@ -191,6 +199,7 @@ function report(parts: Parts): ReplicaReport {
     oldestUndecidedMs: open.oldestUndecidedMs,
     unexecuted: ctx.unexecuted.oldest(),
     frozenEpoch: parts.frozenEpoch.report(),
+    verification: parts.verifier.report(),
     log: parts.logBound.report(),
     inFlight: ctx.inFlight.proposals.size,
   };
@@ -200,8 +209,9 @@ function problemsOf(ctx: Context, status: ReplicaReport["status"], quorum: boole
   const { identity, votingGuard } = ctx;
   const problems: Problem[] = [];
   const add = (code: ProblemCode, message: string | null) => {
-    if (message !== null) problems.push({ code, message });
+    if (message !== null && !problems.some((known) => known.message === message)) problems.push({ code, message });
   };
+  add("recordsLost", votingGuard.lossProblem());
   if (status !== "active") {
     add("notVoter", statusProblem(status));
     add("corrupt", votingGuard.corruption());

@@ -8,6 +8,7 @@ export const PROBLEM_CODES = [
   "catchingUp",
   "backingOff",
   "corrupt",
+  "recordsLost",
   "storageUnverified",
   "storeUnreachable",
   "storeUnsafe",

@@ -107,9 +107,26 @@ export type PeerRequest =
    * that position has the digest and the number of records there. "" requests the current position, and `endPosition` the digest at the end
    * of an epoch (see epoch-end.ts). An older build returns neither digest, and the sender continues without it.
    */
-  | { readonly kind: "snapshotChanges"; readonly after: string };
+  | { readonly kind: "snapshotChanges"; readonly after: string }
+  /** Requests the records of a range, or else those with these names, once the instances `after` are executed (INTEGRITY step 8). */
+  | {
+      readonly kind: "inspect";
+      readonly after: ExecutedInstances;
+      readonly range: { readonly from: string; readonly before: string; readonly sum: number } | null;
+      readonly names: readonly string[];
+    };
 
 export type { SlotRange };
+
+export type ExecutedInstances = { readonly prefix: Frontier; readonly listed: readonly InstanceId[] };
+
+/** `name` is that in the state index. The version of a lease is its number of renewals. Both numbers are 0 unless the record is intact. */
+export type InspectedRecord = {
+  readonly name: string;
+  readonly condition: "intact" | "lost" | "corrupt";
+  readonly version: number;
+  readonly hash: number;
+};
 
 export type SyncState = {
   readonly executed: Frontier;
@@ -185,7 +202,19 @@ export type PeerReply =
       readonly kind: "snapshotChangesOk";
       readonly changes: readonly Change[];
       readonly position: string;
-      readonly executed: { readonly prefix: Frontier; readonly listed: readonly InstanceId[] } | null;
+      readonly executed: ExecutedInstances | null;
+    }
+  | {
+      readonly kind: "inspected";
+      readonly epoch: Epoch;
+      readonly serves: boolean;
+      readonly hasLoss: boolean;
+      /** Null if the range has the sum that the request names. */
+      readonly records: readonly InspectedRecord[] | null;
+      /** Where the rest of the range begins, if it was too large. */
+      readonly next: string | null;
+      /** Includes every instance that the records reflect. Null if the replica has a backlog. */
+      readonly executed: ExecutedInstances | null;
     }
   /** The receiver refuses. `code` is one of errors.ts. */
   | { readonly kind: "refused"; readonly code: string; readonly message: string };

@@ -346,6 +346,8 @@ export type CountsRecord = { readonly copiedIn: Epoch | 0; readonly counts: read
 /** The random id of the storage, chosen by the first process that opened it. It identifies a joining replica that has no id yet. */
 export type StorageRecord = { readonly incarnation: string };
 
+/** The mark of a replica that has lost records, with the names of the first few (INTEGRITY step 4). */
+export type LossRecord = { readonly suspendsVoting: boolean; readonly names: readonly string[] };
 /** Every record of a replica by kind. `Write` says what each kind has as its id. */
 export type Records = {
   instance: InstanceRecord;
@@ -368,6 +370,7 @@ export type Records = {
   counts: CountsRecord;
   resync: ResyncRecord;
   backup: { readonly takenAtMs: number };
+  loss: LossRecord;
 };
 export type RecordKind = keyof Records;
 

@@ -16,11 +16,12 @@ const schemas = [
   "deleted-v1",
   "resync-v1",
   "backup-v1",
+  "loss-v1",
 ];
 /** What later formats of the cluster add to published schemas. */
 const later = ["leases-v1", "listed-v1", "within-v1", "forgetting-v1", "release-v1", "permanent-v1"];
 /** @type {Record<string, string[]>} */
-const additions = { v1: [...later, "short-commit-v1"], "records-v1": later };
+const additions = { v1: [...later, "short-commit-v1", "inspect-v1"], "records-v1": later };
 
 const files = readdirSync(wire).flatMap((file) => (file.endsWith(".bare") ? [file.slice(0, -".bare".length)] : []));
 const unlisted = files.find((name) => ![...schemas, ...Object.values(additions).flat()].includes(name));
@@ -42,6 +43,7 @@ const scalars = new Set([
   "Bytes",
   "Key",
   "Footprint",
+  "StateName",
   "Text",
   "IdempotencyKey",
   "Hex16",

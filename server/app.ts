@@ -42,6 +42,7 @@ import { addMultiplexedRoute, advertiseMultiplexing, MULTIPLEXED_PATH } from "./
 import { openApiOptions } from "./routes/openapi/document.ts";
 import { addProposalRoutes } from "./routes/proposals.ts";
 import { addReadsRoute } from "./routes/reads.ts";
+import { addAcceptLossRoute, addVerifyRoute } from "./routes/verify.ts";
 import { addWatchRoute } from "./routes/watch/watch.ts";
 
 export type { AppDeps } from "./http/app-deps.ts";
@@ -134,6 +135,8 @@ async function addRoutes(app: FastifyInstance, deps: AppDeps, { admission, obser
   addWatchRoute(app, deps);
   addBackupRoute(app, deps);
   addBackupConfirmRoute(app, deps);
+  addVerifyRoute(app, deps);
+  addAcceptLossRoute(app, deps);
   addHealthRoutes(app, deps);
   app.get("/openapi.json", { schema: { hide: true } }, async () => app.swagger());
   addConsoleRoutes(app, deps, { admission, others, changes });

@@ -22,9 +22,11 @@ import { createWanDelays } from "./peers/wan.ts";
 import { followSettings } from "./settings/follow.ts";
 import type { Settings } from "./settings/settings.ts";
 import { databaseOf, printableStoreUrl } from "./settings/store.ts";
+import { createEvictionCheck, type EvictionCheck } from "./store/eviction-check.ts";
 import { openStore } from "./store/open.ts";
 import { createPermissions, type Permissions, repeatCheck } from "./store/permissions.ts";
 import { createSafetyCheck, keepChecking, type SafetyCheck } from "./store/safety-check.ts";
+import { logAndReturn } from "./telemetry/dropped-errors.ts";
 import { failpoint } from "./telemetry/failpoint.ts";
 import { createLogger } from "./telemetry/log.ts";
 import { addStoreGauges, createMetrics, type Metrics } from "./telemetry/metrics.ts";
@@ -70,7 +72,8 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const { meter } = metrics;
   const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
   const database = databaseOf(settings.storeUrl);
-  const safetyCheck = createSafetyCheck(log, database, (why) => replica?.setUnsafeStore(why));
+  let checkEvictions: EvictionCheck | null = null;
+  const safetyCheck = createSafetyCheck(log, database, (why) => checkEvictions?.(why, store.evictions?.()));
   const checked = createPermissions({
     log,
     database,
@@ -126,10 +129,15 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       // Containers may share the name of their machine, and each has a process 1.
       processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
       loops: role === "server" ? "all" : "sync",
+      verifyIntervalMs: settings.verifyIntervalMs,
       onFatal: (error) => (error instanceof Contradiction ? reportContradiction(error, log, meter) : failStop(error, log)),
     },
   );
-  replica.setUnsafeStore(safetyCheck.whyUnsafe());
+  checkEvictions = createEvictionCheck({
+    ...replica,
+    onFailure: logAndReturn(log, "the store could not be scanned for evicted records", undefined),
+  });
+  checkEvictions(safetyCheck.whyUnsafe(), store.evictions?.());
   const others: Others | null =
     role === "server" ? createOthers({ clock: systemClock, replica, peerSecrets: liveSettings.peerSecrets, connectPeer }) : null;
   return {

@@ -1,30 +1,23 @@
 /** The requests of `epoxy backup` to one address. */
 
-import { Agent, type Dispatcher } from "undici";
-import { lookup } from "../../dns/lookup.ts";
-import { type Failure, NothingHappened } from "../../epoxy-client/src/core/errors.ts";
-import { parseFailure } from "../../epoxy-client/src/transport/outcome.ts";
+import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
 import { staleByDefault } from "../../server/backup/mark-stale.ts";
 import type { Head } from "../../server/backup/write.ts";
-import type { ClientTls } from "../client-credentials.ts";
+import { type Body, refused, request, type Server } from "../direct-request.ts";
 import { messageOf } from "../exit.ts";
 import { note } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
-/** The idle timeout of the download. The server sends data more often than this. */
-const IDLE_TIMEOUT_MS = 60_000;
-
 type Chunks = AsyncIterable<Uint8Array>;
-type Body = Dispatcher.ResponseData["body"];
-type Server = { readonly url: string; readonly token: string | null; readonly tls: ClientTls };
 /** `end` must be called, even if writing failed: it closes the connection. */
 export type Download = { readonly chunks: Chunks; end(): void };
-type DownloadOptions = { readonly allowsStale: boolean; readonly showsProgress: boolean; isClean(): boolean };
+type DownloadOptions = { readonly allowsStale: boolean; readonly incomplete: boolean; readonly showsProgress: boolean; isClean(): boolean };
 
 /** @throws NothingHappened. `chunks` throw it too, if the connection breaks */
-export async function download(server: Server, { allowsStale, showsProgress, isClean }: DownloadOptions): Promise<Download> {
+export async function download(server: Server, { allowsStale, incomplete, showsProgress, isClean }: DownloadOptions): Promise<Download> {
   const { url } = server;
-  const body = await (allowsStale ? request(server, "/v1/backup") : getFresh(server));
+  const path = incomplete ? "/v1/backup?incomplete=true" : "/v1/backup";
+  const body = await (allowsStale || incomplete ? request(server, path) : getFresh(server));
   const progress = createProgressLine(showsProgress);
   async function* received() {
     let bytes = 0;
@@ -75,36 +68,4 @@ async function getFresh(server: Server): Promise<Body> {
 
 function isUnknownParameter(error: unknown): error is NothingHappened {
   return error instanceof NothingHappened && error.status === 400 && error.code === "badRequest";
-}
-
-async function request({ url, token, tls }: Server, path: string, json?: object): Promise<Body> {
-  const headers = token === null ? {} : { authorization: `Bearer ${token}` };
-  const { origin, pathname, search } = new URL(url + path);
-  const limits = { headersTimeout: IDLE_TIMEOUT_MS, bodyTimeout: IDLE_TIMEOUT_MS };
-  const content =
-    json === undefined
-      ? { method: "GET", headers }
-      : { method: "POST", headers: { ...headers, "content-type": "application/json" }, body: JSON.stringify(json) };
-  const response = await new Agent({ connect: { ...tls, lookup } })
-    .request({ origin, path: pathname + search, ...content, ...limits })
-    .catch((error: Error) => {
-      const message = `cannot reach ${url} (${error.message}): check the address, and the server there`;
-      throw refused(url, { code: "unreachable", message, status: null, details: {} }, error);
-    });
-  const { statusCode: status, headers: given } = response;
-  if (status !== 200) {
-    const { code, message, ...failure } = parseFailure({ bytes: await response.body.bytes() });
-    const elsewhere = given["location"] === undefined ? "without a reason" : `it redirects to ${given["location"]}, so use that address`;
-    throw refused(url, {
-      ...failure,
-      code: code ?? `http${status}`,
-      message: `${url} responded with ${status}: ${message ?? elsewhere}`,
-      status,
-    });
-  }
-  return response.body;
-}
-
-function refused(endpoint: string, failure: Omit<Failure, "endpoint">, cause?: Error): NothingHappened {
-  return new NothingHappened({ ...failure, endpoint }, { cause });
 }

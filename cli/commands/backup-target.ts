@@ -74,6 +74,12 @@ type Replacement = { readonly head: Head; readonly before: Head | null; readonly
 async function mayReplace(path: string, { head, before, isStrict }: Replacement): Promise<boolean> {
   const current = await readHead(path);
   if (current === null) return true;
+  // The older file may have the only copy of the lost records.
+  if (head.incomplete === true)
+    throw new CommandError(
+      `${path} is a backup already, which an incomplete one never replaces: choose another file`,
+      exit.conditionNotMet,
+    );
   if (current.clusterId !== head.clusterId) {
     const other = `a backup of another cluster (${current.clusterId}, not ${head.clusterId})`;
     if (isStrict) throw new CommandError(`${path} is ${other}, so it was kept: move it, or choose another file`, exit.conditionNotMet);

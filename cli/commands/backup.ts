@@ -15,7 +15,9 @@ import { fileTarget, streamTarget } from "./backup-target.ts";
 /** `refusal`: why this address gave no fresh backup. An attempt that has one accepts a stale backup. */
 type Attempt = { readonly url: string; readonly refusal?: RequestError };
 
-export async function backup(file: string, { strict = false }: { readonly strict?: boolean }, command: Command): Promise<void> {
+type Options = { readonly strict?: boolean; readonly incomplete?: boolean };
+
+export async function backup(file: string, { strict = false, incomplete = false }: Options, command: Command): Promise<void> {
   const options = globalOptions(command);
   const { endpoints, token, timeoutMs: _, ...tls } = clientOptions(options);
   const place = await placeOf(file, 1);
@@ -30,12 +32,17 @@ export async function backup(file: string, { strict = false }: { readonly strict
     const allowsStale = refusal !== undefined;
     let coming: Download | null = null;
     try {
-      coming = await download({ url, token, tls }, { allowsStale, showsProgress: options.json !== true, isClean: target.isClean });
+      coming = await download(
+        { url, token, tls },
+        { allowsStale, incomplete, showsProgress: options.json !== true, isClean: target.isClean },
+      );
       const { head, keys } = await target.keep(coming.chunks, url);
       const of = `${quantity(keys, "key")}, deleted ones included, of cluster ${head.cluster} (${head.clusterId}), from replica ${head.replica} in epoch ${head.epoch}`;
       if (options.json === true) json({ file, ...head, keys });
       else line(`${name}: ${of}${target.proviso}`);
-      if (head.stale === true) {
+      if (head.incomplete === true)
+        note("Warning: this backup is marked as incomplete. It lacks every record that the datacenter has lost.");
+      else if (head.stale === true) {
         note("Warning: this backup is marked as stale, and may lack acknowledged writes of any age.");
         if (allowsStale) note(messageOf(refusal));
         note("Give --api the address of a datacenter that has a quorum. With --strict, a stale backup is an error and replaces no file.");
@@ -47,7 +54,8 @@ export async function backup(file: string, { strict = false }: { readonly strict
       // The exit code is that of the last address, whether or not earlier ones were tried again.
       if (!allowsStale || coming !== null || url === endpoints.at(-1)) last = error;
       if (!target.isClean() || error instanceof CommandError) break;
-      if (!strict && !allowsStale && error instanceof RequestError && error.status !== null) attempts.push({ url, refusal: error });
+      if (!strict && !incomplete && !allowsStale && error instanceof RequestError && error.status !== null)
+        attempts.push({ url, refusal: error });
     } finally {
       coming?.end();
     }

@@ -36,9 +36,24 @@ export function registerClusterCommands(program: Command): void {
       "\nThe token goes only to the addresses that you give. To see whether each datacenter takes it, give all of them with --api.\n\nExamples:\n  epoxy doctor\n  epoxy doctor --store redis://127.0.0.1:6379 --temporal 127.0.0.1:7233",
     )
     .action(async (...all) => (await import("./doctor.ts")).doctor(...all));
+  withClientOptions(program.command("verify"))
+    .description("compare the records that the datacenters store, and name those that differ")
+    .addHelpText(
+      "after",
+      "\nIt exits with 0 if all agree, 3 if records differ or are lost, and 4 if a datacenter could not be verified.\n\nExamples:\n  epoxy verify\n  epoxy verify --json",
+    )
+    .action(async (...all) => (await import("./verify.ts")).verify(...all));
+  withClientOptions(program.command("accept-loss"))
+    .description("let the datacenter at --api serve without its lost records, if every voter has lost some")
+    .option("--yes", "give up the records; this cannot be undone")
+    .addHelpText("after", "\nExample:\n  epoxy --api http://10.1.0.1:7110 accept-loss --yes")
+    .action(async (...all) => (await import("./accept-loss.ts")).acceptLoss(...(all as unknown as [object, Command])));
   withClientOptions(program.command("backup <file>"))
     .description("write a consistent snapshot of one datacenter's keys while it serves (- for standard output)")
     .option("--strict", "fail and keep the file if the backup would be stale, or if the file is another cluster's backup")
+    .addOption(
+      new Option("--incomplete", "save what is left in a datacenter that has lost records, and mark the file so").conflicts("strict"),
+    )
     .addHelpText("after", "\nExamples:\n  epoxy --api http://127.0.0.1:7120 backup epoxy.backup\n  epoxy backup - | gzip > epoxy.backup.gz")
     .action(async (...all) => (await import("./backup.ts")).backup(...(all as unknown as [string, object, Command])));
   program

@@ -35,7 +35,11 @@ type Given = { readonly file: string; readonly store: StoreSettings; readonly ra
 
 async function restoreFrom(source: Source, { file, store, raise, isJson }: Given): Promise<void> {
   const { head, keys: expected } = await checkBackup(source);
-  if (head.stale === true)
+  if (head.incomplete === true)
+    note(
+      "Warning: this backup is marked as incomplete, and lacks the records that its datacenter had lost. Check whether another backup has them before you form the cluster.",
+    );
+  else if (head.stale === true)
     note(
       `Warning: this backup is marked as stale, and may lack writes that were acknowledged long before ${head.takenAt}. Check whether another backup has newer data before you form the cluster.`,
     );

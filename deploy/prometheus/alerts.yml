@@ -107,6 +107,21 @@ groups:
           {
             summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has read corrupt records (checksum mismatch)",
           }
+      - alert: EpoxyRecordsLost
+        expr: (epoxy_store_has_lost_records == 1) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        labels: { severity: page }
+        annotations:
+          {
+            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} serves no clients, because its store has lost records",
+          }
+      - alert: EpoxyRecordsDiffer
+        expr: (epoxy_differing_records > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          {
+            summary: "{{ $labels.instance }}{{ with $labels.datacenter }} in {{ . }}{{ end }} has found records that differ between datacenters: run epoxy verify",
+          }
       - alert: EpoxyVotersDiffer
         expr: (increase(epoxy_digests_compared_total{with="voters",outcome="differs"}[1d]) > 0) * on (job, instance) group_left (cluster, datacenter) instance:epoxy_names
         labels: { severity: page }

@@ -109,6 +109,12 @@ export function requireIdentity(ctx: Context): ReplicaState {
   return replica;
 }
 
+/** @throws EpoxyError notReady if the store has lost records, so that anything read from it may be wrong */
+export function assertNoLoss({ votingGuard }: Pick<Context, "votingGuard">): void {
+  const problem = votingGuard.lossProblem();
+  if (problem !== null) throw new EpoxyError("notReady", problem);
+}
+
 /** The link of this replica's active epoch. Null while it is joining or receiving a snapshot. */
 export function currentLink(ctx: Context): ChainLink | null {
   const { replica, chain } = ctx.identity;

@@ -1,8 +1,9 @@
 /**
  * Suspends voting while this replica may have lost a vote that it cast, or may lose the next one. Each process has its own guard, and
  * starts suspended until its storage is verified. Unverified storage, an unsafe store and corrupt records are set and cleared
- * independently, and voting resumes only when none is left. Removal from the cluster suspends it for good.
+ * independently, and voting resumes only when none is left. Removal from the cluster suspends it for good, and so does a lost instance.
  */
+import type { LossRecord } from "../../protocol/types.ts";
 import type { DatabaseName, RecordRef } from "../ports.ts";
 import type { Identity } from "./identity-cache.ts";
 import type { Writable } from "./writable.ts";
@@ -21,12 +22,19 @@ export type VotingGuard = {
   readonly unsafeStore: string | null;
   /** Corrupt records that are not repaired yet, by their names in the store. */
   readonly corruptRecords: ReadonlyMap<string, RecordRef | null>;
+  /** Set once the store has provably lost records. The replica then serves no client, but may still vote (INTEGRITY step 5). */
+  readonly loss: LossRecord | null;
   /** Counts the reasons for a suspension that were ever recorded, so that one that has already ended can be noticed. */
   readonly suspensions: number;
   /** Why this replica must not vote. Null if it may. */
   suspension(): string | null;
   /** Describes the corrupt records and the remedy. Null if there are none. */
   corruption(): string | null;
+  /** Describes the loss and the remedy. Null if there is none. */
+  lossProblem(): string | null;
+  setLoss(loss: LossRecord | null): void;
+  /** Whether a majority of the voters serves without this replica, so that its store may be emptied. */
+  setIntactMajority(serves: boolean): void;
   setUnverifiedStorage(reason: string | null): void;
   setUnsafeStore(reason: string | null): void;
   markCorrupt(name: string, ref: RecordRef | null): void;
@@ -35,18 +43,36 @@ export type VotingGuard = {
 
 export function createVotingGuard(identity: Pick<Identity, "removed">, database: DatabaseName): VotingGuard {
   const corruptRecords = new Map<string, RecordRef | null>();
+  let hasIntactMajority = false;
+  const remedy = (): string =>
+    hasIntactMajority
+      ? `start this datacenter with an empty ${database}, then run epoxy members rejoin`
+      : "save the store of every datacenter first, because no intact majority is known to serve, then follow docs/operating/lost-records.md";
   const guard: Writable<VotingGuard> = {
     unverifiedStorage: notYetVerified(database),
     unsafeStore: null,
     corruptRecords,
+    loss: null,
     suspensions: 0,
     suspension() {
       if (identity.removed) return "this replica was removed from the cluster; its id is never used again";
+      if (guard.loss?.suspendsVoting === true) return guard.lossProblem();
       return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage;
     },
     corruption() {
       if (corruptRecords.size === 0) return null;
-      return `${corruptRecords.size} damaged record(s) in this replica's ${database}; the log names them. A corrupt value is repaired automatically if a peer has the same one. If the corruption persists, start this datacenter with an empty ${database}, then run epoxy members rejoin`;
+      return `${corruptRecords.size} damaged record(s) in this replica's ${database}; the log names them. A corrupt value is repaired automatically if a peer has the same one. If the corruption persists, ${remedy()}`;
+    },
+    lossProblem() {
+      if (guard.loss === null) return null;
+      const effect = guard.loss.suspendsVoting ? "neither serves clients nor votes" : "serves no clients, although it still votes";
+      return `this replica's ${database} has lost records, so it ${effect}: ${remedy()}`;
+    },
+    setLoss(loss) {
+      guard.loss = loss;
+    },
+    setIntactMajority(serves) {
+      hasIntactMajority = serves;
     },
     setUnverifiedStorage(reason) {
       guard.unverifiedStorage = reason;

@@ -1,12 +1,14 @@
 /** The state of this replica and its cluster that leases depend on. The other files of this folder do not use the context. */
+
 import { isVoter } from "../../protocol/chain.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
-import type { Frontier, LeaseId, ReplicaId } from "../../protocol/types.ts";
+import type { Frontier, InstanceId, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
+import { endedElsewhere } from "../integrity/ended-leases.ts";
 import { assertSnapshotComplete } from "../read/local.ts";
 import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
@@ -36,6 +38,8 @@ export type ClusterStatus = {
   quorumSeenMs(): number;
   /** Staggers expiry, so that usually only one voter proposes it. The lease id determines the order of the reachable voters. */
   turnMs(lease: LeaseId): number;
+  /** Of the leases that the instance `probe` did not find here, those that the other voters lack too. */
+  endedElsewhere(leases: readonly LeaseId[], probe: InstanceId): Promise<readonly LeaseId[]>;
   executedByPeers(): Frontier;
   hasExecuted(frontier: Frontier): boolean;
 };
@@ -71,6 +75,7 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
       const first = Number.parseInt(lease.slice(-6), 16) % reachable.length;
       return ((place - first + reachable.length) % reachable.length) * ctx.limits.leaseTurnMs;
     },
+    endedElsewhere: (leases, probe) => endedElsewhere(ctx, leases, probe),
     executedByPeers: () => highestKnown(ctx),
     hasExecuted: (frontier) => frontierWithin(frontier, ctx.executed.frontier()),
   };

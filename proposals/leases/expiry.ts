@@ -21,7 +21,10 @@ export type Expiry = {
 };
 
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
-  readonly cluster: Pick<ClusterStatus, "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData">;
+  readonly cluster: Pick<
+    ClusterStatus,
+    "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData" | "endedElsewhere"
+  >;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: LeaseWatch;
   readonly scan: LeaseScan;
@@ -91,16 +94,20 @@ async function expire(parts: Dependencies, due: readonly EndLease[]): Promise<vo
     else return [command];
     return [];
   });
-  await proposeEnds(parts, commands);
-}
-
-/** Step 11a: only the result of a committed `endLease` confirms that a lease is gone. */
-async function proposeEnds(parts: Dependencies, commands: readonly EndLease[]): Promise<void> {
   const results = await proposeAll(parts, commands);
   for (const [i, { lease }] of commands.entries()) {
     const kind = results[i]?.kind;
-    if (kind === "leaseEnded" || kind === "leaseNotFound") parts.watch.confirmEnded(lease);
+    if (kind === "leaseEnded") watch.confirmEnded(lease);
+    else if (kind === "leaseNotFound") watch.markMissing(lease);
   }
+}
+
+/** A lease that is not found here may only have lost its record, so the other voters must confirm its end (steps 11a and 11b). */
+async function probe({ cluster, watch, propose }: Dependencies, leases: readonly LeaseId[]): Promise<void> {
+  const commands = leases.map((lease): EndLease => ({ kind: "endLease", lease, renewals: PROBE_RENEWALS }));
+  const { instance, outcome } = await propose({ commands, idempotencyKey: null, timeoutMs: fixedLimits.timeoutDefaultMs });
+  const absent = leases.filter((_, i) => outcome.kind === "results" && outcome.results[i]?.kind === "leaseNotFound");
+  if (absent.length > 0) for (const lease of await cluster.endedElsewhere(absent, instance)) watch.confirmEnded(lease);
 }
 
 /** Step 11: the voter that confirmed the expiry deletes the keys at once, and the others wait for their turn. */
@@ -134,8 +141,7 @@ async function deleteKeys(parts: Dependencies, due: readonly LeaseId[]): Promise
 async function findAlive(parts: Dependencies, leases: ReadonlySet<LeaseId>): Promise<ReadonlySet<LeaseId>> {
   const { watch, scan } = parts;
   const unconfirmed = (): LeaseId[] => [...leases].filter((id) => watch.ended.get(id)?.isConfirmed !== true);
-  const probes = unconfirmed().map((lease): EndLease => ({ kind: "endLease", lease, renewals: PROBE_RENEWALS }));
-  await proposeEnds(parts, probes);
+  await Promise.all(batches(unconfirmed(), parts.limits.leaseCommandsTogether).map((some) => probe(parts, some)));
   const alive = new Set(unconfirmed());
   for (const id of alive) watch.dropEnded(id);
   await scan.loadUnknown(alive);

@@ -10,6 +10,9 @@ import { within } from "../timers.ts";
 
 /** Replies with the digest at the end of `epoch`. Waits briefly if this replica is still draining that epoch. */
 export async function handleEndDigest(ctx: Context, epoch: Epoch): Promise<PeerReply> {
+  // The incremental digest does not show a loss. Unlike notReady, this code is final, so a learner does not wait.
+  const loss = ctx.votingGuard.lossProblem();
+  if (loss !== null) return { kind: "refused", code: "notFound", message: loss };
   const untilMs = ctx.clock.monotonicMs() + ctx.limits.epochEndWaitMs;
   for (;;) {
     // `ends` is read last: the digest is written together with the activation.

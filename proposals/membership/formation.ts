@@ -5,12 +5,17 @@ import type { Context } from "../core/context.ts";
 
 type Method = (...args: never[]) => Promise<unknown>;
 
-/** The same methods, which fail with notReady while the cluster is being formed. The members key is changed without them. */
-export function onceFormed<Methods extends Record<string, Method>>({ identity }: Pick<Context, "identity">, methods: Methods): Methods {
+/** The same methods, which fail with notReady while the cluster is being formed, or after a loss of records. The members key is changed without them. */
+export function whileServing<Methods extends Record<string, Method>>(
+  { identity, votingGuard }: Pick<Context, "identity" | "votingGuard">,
+  methods: Methods,
+): Methods {
   const guarded =
     (method: Method): Method =>
-    (...args) =>
-      isForming(identity.chain) ? Promise.reject(new EpoxyError("notReady", formingProblem(identity.chain))) : method(...args);
+    (...args) => {
+      const problem = isForming(identity.chain) ? formingProblem(identity.chain) : votingGuard.lossProblem();
+      return problem === null ? method(...args) : Promise.reject(new EpoxyError("notReady", problem));
+    };
   return Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, guarded(method)])) as Methods;
 }
 

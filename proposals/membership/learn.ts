@@ -15,7 +15,7 @@ import { boundary, idsOf, inSettled, makeSettled } from "../../protocol/settled.
 import { boundsLog } from "../../protocol/truncation.ts";
 import type { Epoch, Frontier, InstanceId, ReplicaId, TransferRecord, Write } from "../../protocol/types.ts";
 import type { LearnPage, Replica } from "../api.ts";
-import { allOpen, applyWrites, type Context, requireIdentity } from "../core/context.ts";
+import { allOpen, applyWrites, assertNoLoss, type Context, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
@@ -102,6 +102,10 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
       tx.need(() => writes);
       applyWrites(tx, writes);
     });
+    // The name of a lost record is not deleted with it, so this loop would never end.
+    const first = entries[0]?.ref;
+    if (first != null) await ctx.store.integrity.findLost(first.kind, [first.id]);
+    assertNoLoss(ctx);
   }
   const open = await allOpen(ctx);
   for (let at = 0; at < open.length; at += ctx.limits.pageEntriesMax) {

@@ -13,7 +13,7 @@ import { sha256 } from "../core/hash.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { firstClosedHour } from "../idempotency/closed-hours.ts";
-import { CorruptRecord } from "../ports.ts";
+import { CorruptRecord, LostRecord } from "../ports.ts";
 import type { Reader } from "../read/read.ts";
 
 /** Makes a new cluster on an empty store, with this replica as replica 1 and only voter. @returns false if the store had a replica */
@@ -125,7 +125,7 @@ export async function handleBeginLearning(
 export async function loadMembers(ctx: Context): Promise<void> {
   const [state] = await ctx.store.read("value", [MEMBERS_KEY]).catch((error: Error) => {
     // Until the record is repaired, use the members known so far, or those of the newest link. The repair needs their addresses.
-    if (error.cause instanceof CorruptRecord) return [];
+    if (error.cause instanceof CorruptRecord || error instanceof LostRecord) return [];
     throw error;
   });
   if (state === undefined) return;

@@ -85,6 +85,8 @@ async function discardData(
     const replica = tx.get("replica", "");
     const links = tx.get("chain", "")?.links ?? [];
     if (replica === null || replica.epoch !== epoch || linkOf(links, epoch + 1) === null) return false;
+    // The index and the digest of such a store cannot be cleared, so it must rejoin (INTEGRITY 5).
+    if (ctx.votingGuard.loss !== null) return false;
     // Another process has already done this, and the new snapshot is complete.
     if ((tx.get("ends", "")?.copiedIn ?? 0) !== copiedIn || !isNeeded(tx)) return false;
     allocateTransferId(tx);

@@ -2,13 +2,19 @@
  * Corruption handling. The store verifies a record's checksum on every read, and never serves a corrupt record. It is repaired from a peer
  * that provably has the same one. Until then this replica does not vote, because it may have lost a promise.
  */
+
 import { EpoxyError, NewerFormat } from "../../protocol/errors.ts";
+import { parseStateName } from "../../protocol/state-names.ts";
 import type { Key } from "../../protocol/types.ts";
 import { type Context, replicationPeers } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { about } from "../core/log-subject.ts";
 import { resetPrevious } from "../execution/previous.ts";
 import type { Store } from "../ports.ts";
 import { CorruptRecord } from "../ports.ts";
+
+/** For one inspection. Each repair takes round trips, and repairs that fail must not pile up. */
+const REPAIRS_MAX = 16;
 
 /** Wraps a store to report corrupt records, and cluster formats that this build does not know. The caller gets a notReady error. */
 export function withCorruptionReports(store: Store, report: (found: CorruptRecord | NewerFormat) => void): Store {
@@ -74,20 +80,34 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     else if (ref.kind === "previous") await resetPrevious(ctx);
     // Without its counts a voter only expires long leases later.
     else if (ref.kind === "counts") await ctx.store.transact((tx) => tx.put({ kind: "counts", id: ref.id, record: null }));
-    if (isIntact || ref.kind !== "value") continue;
-    for (const peer of replicationPeers(ctx)) {
-      const { reply } = await ctx.peers
-        .request(peer, { kind: "kvGet", key: ref.id as Key }, { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal })
-        .catch((error: unknown) => {
-          ctx.logFailure("a peer did not send its copy of a corrupt key", error, { peer });
-          return { reply: null };
-        });
-      if (reply?.kind !== "kvValue") continue;
-      const { kind: _, ...state } = reply;
-      if (!(await ctx.store.repair(ref, state))) continue;
-      ctx.votingGuard.markRepaired(name);
-      about(ctx.log, { peer }).info({ record: name }, "a corrupt record was repaired with a peer's value, which matches its checksum");
-      break;
-    }
+    else if (ref.kind === "value" && (await repairValue(ctx, ref.id as Key, name))) ctx.votingGuard.markRepaired(name);
   }
+}
+
+/**
+ * Tries to repair the corrupt records that a comparison has found, by their names in the state index. Nothing has needed them yet, so voting
+ * goes on. Never rejects.
+ */
+export async function repairValues(ctx: Context, names: readonly string[]): Promise<void> {
+  for (const name of names.slice(0, REPAIRS_MAX)) {
+    const ref = parseStateName(name);
+    if (ref?.kind === "value") await repairValue(ctx, ref.id as Key, name).catch(stopOrLog(ctx, "a corrupt value could not be repaired"));
+  }
+}
+
+async function repairValue(ctx: Context, key: Key, record: string): Promise<boolean> {
+  for (const peer of replicationPeers(ctx)) {
+    const { reply } = await ctx.peers
+      .request(peer, { kind: "kvGet", key }, { timeoutMs: ctx.limits.peerTimeoutMs, signal: ctx.stop.signal })
+      .catch((error: unknown) => {
+        ctx.logFailure("a peer did not send its copy of a corrupt key", error, { peer });
+        return { reply: null };
+      });
+    if (reply?.kind !== "kvValue") continue;
+    const { kind: _, ...state } = reply;
+    if (!(await ctx.store.repair({ kind: "value", id: key }, state))) continue;
+    about(ctx.log, { peer }).info({ record }, "a corrupt record was repaired with a peer's value, which matches its checksum");
+    return true;
+  }
+  return false;
 }

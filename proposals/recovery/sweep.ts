@@ -1,7 +1,7 @@
 /** Finds instances that are not finished by their owners, and recovers them: PROPOSAL 62 to 65. */
 
 import { frontierSlot } from "../../protocol/frontier.ts";
-import { instanceId, ownerOf, slotOf } from "../../protocol/ids.ts";
+import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, InstanceId, ReplicaId, Slot } from "../../protocol/types.ts";
@@ -82,7 +82,10 @@ async function sweep(ctx: Context, state: State): Promise<void> {
   const hasBegun = (id: InstanceId) => (later.get(id) ?? 0) <= replica.epoch;
   const toCheck = [...new Set([...unknown.filter((id) => !by.has(id) && hasBegun(id)), ...ctx.blocked.urgent.keys(), ...on.keys()])];
   const executed = ctx.executed.frontier();
+  const open = new Set(unknown);
   for await (const [id, record] of readInstances(ctx, toCheck)) {
+    // A recovery would write a new record without this replica's promises, and so hide the loss (INTEGRITY 2).
+    if (record === null && open.has(id)) await ctx.store.integrity.findLost("instance", [instanceName(id)]);
     if (ctx.executed.has(id)) ctx.blocked.clearUrgent(id);
     else if (record === null || record.phase !== "committed") {
       undecided.add(id);

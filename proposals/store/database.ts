@@ -52,12 +52,17 @@ export type StoreUsage = {
 /** Estimated parts of `usedBytes`. `overhead` holds no data: the buffers of Redis, or the bookkeeping tables in PostgreSQL. */
 export type SampledContents = Readonly<Record<"log" | "changeStream" | "idempotency" | "overhead", number>>;
 
+/** `count` includes the keys of other applications, and begins at 0 when Redis starts. */
+export type Evictions = { readonly count: number; readonly isEnabled: boolean };
+
 export type DatabaseStore = TransactionalStore & {
   reachable(): boolean;
   /** Why the database cannot be used, as text that follows its name or "NAME at URL". */
   whyUnusable(): string;
   /** Why a replica must not vote with this database, each reason with its fix. Empty if the database is durable. */
   checkDurability(): Promise<string[]>;
+  /** Redis only, as of the last durability check. */
+  evictions?(): Evictions;
   /** Why the database refuses writes although it is durable, with the fix. Null if it accepts them. */
   checkCapacity(): Promise<string | null>;
   /** Redis: the permissions that it does not grant. PostgreSQL: a long-held snapshot, or processes with different failover settings. */

@@ -66,10 +66,12 @@ export function createCommitter({
   backend,
   cache,
   options,
+  onLost,
 }: {
   readonly backend: Backend;
   readonly cache: Cache;
   readonly options: CommitterOptions;
+  readonly onLost: (names: readonly string[]) => void;
 }): Committer {
   const { defer = queueMicrotask, later, batchesInFlightMax = IN_FLIGHT_MAX, batchTransactionsMax = BATCH_TRANSACTIONS_MAX } = options;
   let queue: Queued[] = [];
@@ -118,6 +120,7 @@ export function createCommitter({
   function applyOutcome(taken: readonly Queued[], outcome: BatchOutcome): void {
     counter = Math.max(counter, outcome.counter);
     transactions += taken.length;
+    if (outcome.lost !== undefined) onLost(outcome.lost);
     /** The failed attempts, each with its reads that were out of date. */
     const failures = new Map<Queued, readonly Touched[]>();
     for (const [i, one] of taken.entries()) {

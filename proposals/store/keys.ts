@@ -1,8 +1,8 @@
 /** The names of records and sets in the backend. Binary strings: one character is one byte. */
 import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf } from "../../protocol/ids.ts";
+import { parseStateName, type ReplicatedKind, stateName } from "../../protocol/state-names.ts";
 import type { Frontier, InstanceId, Key, LeaseId, RecordKind, Slot } from "../../protocol/types.ts";
-import type { ReplicatedKind, StateEntry } from "../ports.ts";
 
 const PREFIXES = {
   instance: "i:",
@@ -25,6 +25,7 @@ const PREFIXES = {
   counts: "m:counts:",
   resync: "m:resync",
   backup: "m:backup",
+  loss: "m:loss",
 } as const satisfies Record<RecordKind, string>;
 
 /** Names of everything besides the records. */
@@ -72,9 +73,8 @@ export function outcomesName(processId: string): string {
   return `p:${processId}`;
 }
 
-const STATE_PREFIXES = { value: "k", row: "i", bucket: "b", lease: "l" } as const satisfies Record<ReplicatedKind, string>;
-const STATE_KINDS = new Map(Object.entries(STATE_PREFIXES).map(([kind, prefix]) => [prefix as string, kind as ReplicatedKind]));
-export const VALUE_PREFIX: string = STATE_PREFIXES.value;
+export { parseStateName, stateName };
+export const VALUE_PREFIX: string = stateName("value", "");
 export const ATTACHMENT_PREFIX = "x";
 /** In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes. */
 export const TOMBSTONE_PREFIX = "z";
@@ -84,20 +84,9 @@ export function isReplicated(kind: RecordKind): kind is ReplicatedKind {
   return kind === "value" || kind === "row" || kind === "bucket" || kind === "lease";
 }
 
-/** The name of a replicated record in the state index. The prefixes set the order there: buckets, idempotency records, keys, leases. */
-export function stateName(kind: ReplicatedKind, id: string): string {
-  return STATE_PREFIXES[kind] + id;
-}
-
 /** The state index entry that attaches a key to a lease. It sorts after all records, so deleting those in order deletes it too. */
 export function attachmentName(lease: LeaseId, key: string): string {
   return ATTACHMENT_PREFIX + lease + key;
-}
-
-/** The inverse of `stateName`. Null for an attachment. */
-export function parseStateName(name: string): StateEntry["ref"] {
-  const kind = STATE_KINDS.get(name.charAt(0));
-  return kind === undefined ? null : { kind, id: name.slice(1) };
 }
 
 /** The inverse of `attachmentName`. Null for a record. */

@@ -10,6 +10,7 @@ import {
   type BatchOutcome,
   type BatchTransaction,
   DIGEST_MODULUS,
+  type Listed,
   type Membership,
   SHORT_BYTES,
   transactionWrites,
@@ -155,6 +156,7 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
     openMembers: (after, limit) =>
       operate("read", () => slice(disk.open, { from: after ?? "", exclusive: after !== null, before: null }, limit)),
     stateMembers: (range, limit) => operate("read", () => slice(range.live ? disk.live : disk.state, range, limit)),
+    findLost: (set, records) => operate("read", () => findLost(disk, set, records)),
     firstPosition: () => operate("read", () => disk.trimmed + 1),
     entries: ({ from, step, limit, bytesMax }) =>
       operate("read", () => {
@@ -231,6 +233,7 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
   if (disk.capacityBytes !== null && batch.usesReserve !== true && usedBytes(disk) > disk.capacityBytes) {
     if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0)) throw storageFull();
   }
+  const lost = batch.transactions.flatMap(({ missed = [] }) => findLost(disk, "state", missed));
   let applied = false;
   if (disk.claim !== null && disk.claim.batches-- <= 0) disk.claim = null;
   const isOurs = disk.claim?.processId === processId;
@@ -249,9 +252,15 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     return stale;
   });
   if (applied) disk.counter++;
-  const outcome = { counter: disk.counter, failed };
+  const outcome = { counter: disk.counter, failed, ...(lost.length > 0 && { lost }) };
   if (canWrite) remembered.set(place, { number: batch.number, outcome });
   return outcome;
+}
+
+function findLost(disk: MemoryDisk, set: "open" | "state", records: readonly Listed[]): string[] {
+  return records.flatMap(({ name, member }) =>
+    !disk.records.has(name) && disk[set][lowerBound(disk[set], member)] === member ? name : [],
+  );
 }
 
 function writesClaimed({ claim }: MemoryDisk, processId: string, { puts, drops }: BatchTransaction): boolean {

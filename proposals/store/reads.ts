@@ -1,10 +1,11 @@
 /** The reads that bypass the cache: records, the state index and the change stream, as the backend has them now. */
 import type { RecordKind, Records } from "../../protocol/types.ts";
-import type { ScanStore } from "../ports.ts";
+import { LostRecord, type ScanStore } from "../ports.ts";
 import type { Backend, BackendReads } from "./backend.ts";
 import type { Cache } from "./cache.ts";
 import { createChangeStream } from "./change-stream.ts";
 import { recordName } from "./keys.ts";
+import type { LossDetector } from "./loss-detector.ts";
 import type { Decoded, RecordCodec } from "./record-codec.ts";
 import { createStateIndex, type StateIndex } from "./state-index.ts";
 
@@ -14,10 +15,13 @@ import { createStateIndex, type StateIndex } from "./state-index.ts";
  */
 const SHARED_BYTES_MIN = 1024;
 
-export function createReads(
-  backend: BackendReads,
-  { codec, cache, session }: { readonly codec: RecordCodec; readonly cache: Cache } & Pick<Backend, "session">,
-): ScanStore & StateIndex {
+type Parts = Pick<Backend, "database" | "session"> & {
+  readonly codec: RecordCodec;
+  readonly cache: Cache;
+  readonly detector: LossDetector;
+};
+
+export function createReads(backend: BackendReads, { codec, cache, detector, database, session }: Parts): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();
   /** Reads that came together have the same bytes object: see read-together.ts. */
   function decodeShared(at: { readonly kind: RecordKind; readonly id: string; readonly name: string }, bytes: Uint8Array): Decoded {
@@ -31,6 +35,10 @@ export function createReads(
     async read<K extends RecordKind>(kind: K, ids: readonly string[]) {
       const names = ids.map((id) => recordName(kind, id));
       const found = await backend.read(names);
+      if ((kind === "value" || kind === "lease") && found.includes(null)) {
+        const absent = ids.filter((_, i) => found[i] === null);
+        if ((await detector.findLost(kind, absent)).length > 0) throw new LostRecord(database);
+      }
       return found.map((bytes, i) => {
         return bytes === null ? null : (decodeShared({ kind, id: ids[i] as string, name: names[i] as string }, bytes).record as Records[K]);
       });

@@ -159,8 +159,9 @@ export function countAbove(low: Frontier, high: Frontier): number {
 
 export const BACKING_OFF = "this server is backing off, because its transactions conflict with another server's: use another server";
 
-/** Why clients should use another server: commands here would starve, or wait for a large backlog. Null if they would not. */
+/** Why clients should use another server: commands here would miss lost records, starve, or wait for a large backlog. Null if they would not. */
 export function whyNotServing(ctx: Context): string | null {
+  if (ctx.votingGuard.loss !== null) return ctx.votingGuard.lossProblem();
   if (ctx.isBackingOff()) return BACKING_OFF;
   const lag = lagBehind(ctx);
   if (lag > ctx.limits.lagMax) return lagProblem(lag);

@@ -44,7 +44,7 @@ export function createStarvationCheck(ctx: Context, probeFromMs = -Infinity): ()
     // On a slow store one server can win every conflict, and would never notice that the others starve.
     if (isStoreSlow) return true;
     if (probe === "idle" && nowMs >= probeFromMs) void probeStore();
-    const starvedMs = whyNotServing(ctx) === null ? limits.starvedAfterMs : 0;
+    const starvedMs = whyNotServing(ctx) === null || ctx.votingGuard.loss !== null ? limits.starvedAfterMs : 0;
     return [...observed.values()].filter(({ lastConflictMs }) => lastConflictMs >= starvedMs).length >= limits.starvedMin;
   };
 }

@@ -7,7 +7,7 @@ import { instanceName } from "../../protocol/ids.ts";
 import { isTooLarge } from "../../protocol/results.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
-import { type Context, requireIdentity } from "../core/context.ts";
+import { assertNoLoss, type Context, requireIdentity } from "../core/context.ts";
 import { noQuorum, quorumReachable } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
@@ -85,6 +85,8 @@ async function drive(ctx: Context, parts: Dependencies, input: ProposeInput, cli
     const result = await place.outcome;
     switch (result.kind) {
       case "executed": {
+        // The outcome here may rest on a lost record, so the client must retry at another datacenter (INTEGRITY 5).
+        assertNoLoss(ctx);
         const outcome = result.outcomes[place.index];
         assert(outcome !== undefined, `${instanceName(place.id)}: executed without an outcome of entry ${place.index}`);
         if (isTooLarge(outcome) && place.index > 0) {

@@ -33,4 +33,6 @@ export const bounds = {
   PreviousStates: UNBOUNDED,
   LeaseCounts: UNBOUNDED,
   DeletedStates: UNBOUNDED,
+  StateNames: 1_024,
+  InspectedRecords: UNBOUNDED,
 } as const;

@@ -1,6 +1,6 @@
 /**
  * The bytes of stored records: one byte for the format, then the record as in records-v1.bare, records-v2.bare, copied-v1.bare,
- * counts-v1.bare, backup-v1.bare or format-v1.bare. The place where a record is stored says its kind.
+ * counts-v1.bare, backup-v1.bare, loss-v1.bare or format-v1.bare. The place where a record is stored says its kind.
  */
 import { assert, unreachable } from "../assert.ts";
 import { sameDeps } from "../deps.ts";
@@ -27,6 +27,7 @@ import * as copied from "./generated/copied-v1.ts";
 import * as counts from "./generated/counts-v1.ts";
 import * as deleted from "./generated/deleted-v1.ts";
 import * as format from "./generated/format-v1.ts";
+import * as loss from "./generated/loss-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
 import * as v2 from "./generated/records-v2.ts";
@@ -64,6 +65,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
   counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
+  loss: withFirstByte({ write: loss.writeLossRecord, read: loss.readLossRecord }),
   backup: withFirstByte({ write: backup.writeBackupRecord, read: backup.readBackupRecord }),
 };
 

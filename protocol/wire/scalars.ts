@@ -199,6 +199,18 @@ function isFootprint(name: string): boolean {
   return kind === "k" || kind === "i" || kind === "b" || kind === "l";
 }
 
+export type StateName = string;
+/** A prefix, a key, and the zero byte of a bound that follows it. */
+export const STATE_NAME_BYTES_MAX: number = fixedLimits.keyBytesMax + 2;
+
+export function readStateName(bc: bare.ByteCursor): StateName {
+  return bare.readBinary(bc, STATE_NAME_BYTES_MAX);
+}
+
+export function writeStateName(bc: bare.ByteCursor, name: StateName): void {
+  bare.writeBinary(bc, name, STATE_NAME_BYTES_MAX);
+}
+
 export function readText(bc: bare.ByteCursor): string {
   return bare.readText(bc, fixedLimits.textBytesMax);
 }

@@ -56,6 +56,8 @@ export function replyFromV1(reply: v1.Reply): PeerReply {
       const { changes, position, executed } = reply.val;
       return { kind: "snapshotChangesOk", changes: changes.map(changeFromWire), position, executed };
     }
+    case "Inspected":
+      return { kind: "inspected", ...reply.val };
     case "Refused":
       return { kind: "refused", ...reply.val };
     default:
@@ -147,6 +149,8 @@ export function replyToV1(reply: PeerReply): v1.Reply {
       const { changes, position, executed } = reply;
       return { tag: "SnapshotChangesOk", val: { changes: changes.map(changeToWire), position, executed } };
     }
+    case "inspected":
+      return { tag: "Inspected", val: reply };
     case "refused":
       return { tag: "Refused", val: reply };
     default:

@@ -3,8 +3,12 @@ import { unreachable } from "../assert.ts";
 import { MalformedError } from "../errors.ts";
 import { SLOT_MAX } from "../ids.ts";
 import type { PeerRequest, SlotRange } from "../messages.ts";
-import type * as v1 from "./generated/v1.ts";
+import { decodeWith, encodeWith } from "./bare.ts";
+import * as v1 from "./generated/v1.ts";
 import { payloadFromWire, payloadToWire, valueFromWire, valueToWire } from "./v1-values.ts";
+
+/** Begins a position that carries an Inspect request (inspect-v1.bare). */
+const INSPECT = "inspect ";
 
 export function requestFromV1(request: v1.Request): PeerRequest {
   switch (request.tag) {
@@ -84,8 +88,11 @@ function controlFromV1(request: Exclude<v1.Request, { tag: DataTag }>): PeerRequ
       return { kind: "closeAccept", ...request.val };
     case "SnapshotPage":
       return { kind: "snapshotPage", ...request.val };
-    case "SnapshotChanges":
-      return { kind: "snapshotChanges", ...request.val };
+    case "SnapshotChanges": {
+      const { after } = request.val;
+      if (!after.startsWith(INSPECT)) return { kind: "snapshotChanges", after };
+      return { kind: "inspect", ...decodeWith(v1.readInspect, Buffer.from(after.slice(INSPECT.length), "base64")) };
+    }
     default:
       return unreachable(request);
   }
@@ -169,6 +176,8 @@ function controlToV1(request: Exclude<PeerRequest, { kind: DataKind }>): v1.Requ
       return { tag: "ClosePrepare", val: request };
     case "closeAccept":
       return { tag: "CloseAccept", val: request };
+    case "inspect":
+      return { tag: "SnapshotChanges", val: { after: INSPECT + Buffer.from(encodeWith(v1.writeInspect, request)).toString("base64") } };
     case "snapshotPage":
       return { tag: "SnapshotPage", val: request };
     case "snapshotChanges":

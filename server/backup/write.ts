@@ -23,6 +23,8 @@ export type Head = {
   readonly takenAt: string;
   /** True if the read barrier failed, so that writes acknowledged before `takenAt` may be missing. Servers up to 0.3.0 leave it out. */
   readonly stale?: boolean;
+  /** Lost and corrupt records were left out, so keys of any age may be missing. Such a backup is also marked as stale. */
+  readonly incomplete?: true;
   /** `tokenBase` in units of 2^32, rounded down, for earlier releases. Absent if the data was never restored. */
   readonly restores?: number;
   /** The base of the cluster's fencing tokens. Absent if it is 0, and in backups of earlier releases. */
@@ -44,8 +46,8 @@ export type End = { readonly end: { readonly entries: number; readonly keys: num
 /** Lines are buffered into chunks of this many characters. */
 const CHUNK_LENGTH = 64 * 1024;
 
-/** @throws as `takeBackup` */
-export async function* backupLines(store: BackupSource, head: Head, limits: Limits): AsyncGenerator<Buffer> {
+/** @param beforeEnd may throw, so that the file stays truncated. @throws as `takeBackup` */
+export async function* backupLines(store: BackupSource, head: Head, limits: Limits, beforeEnd?: () => void): AsyncGenerator<Buffer> {
   const hash = createHash("sha256");
   async function* take(lines: readonly object[]): AsyncGenerator<Buffer> {
     let text = "";
@@ -69,6 +71,7 @@ export async function* backupLines(store: BackupSource, head: Head, limits: Limi
     entries += page.value.length;
     yield* take(page.value.map(lineOf));
   }
+  beforeEnd?.();
   const { keys, floor } = page.value;
   if (head.epoxyBackup === FORMAT) yield* take([{ floor } satisfies FloorLine]);
   yield Buffer.from(`${JSON.stringify({ end: { entries, keys, sha256: hash.digest("hex") } } satisfies End)}\n`);

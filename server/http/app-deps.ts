@@ -42,6 +42,8 @@ export type AppDeps = {
     Store,
     | "database"
     | "scans"
+    | "integrity"
+    | "summary"
     | "changes"
     | "changesBackFrom"
     | "lastChange"

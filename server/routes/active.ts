@@ -1,3 +1,4 @@
+import type { ReplicaReport } from "../../proposals/api.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 
@@ -6,7 +7,15 @@ import type { AppDeps } from "../http/app-deps.ts";
  *
  * @throws EpoxyError notReady with its status
  */
-export function assertActive({ replica }: Pick<AppDeps, "replica">): void {
-  const { status, forming, problems } = replica.report();
+export function assertActive({ replica }: Pick<AppDeps, "replica">, { allowsLoss = false } = {}): void {
+  const report = replica.report();
+  const { status, forming, problems } = report;
+  if (!allowsLoss) assertNoLoss(report);
   if (status !== "active" || forming) throw new EpoxyError("notReady", problems[0] ?? `this replica is ${status}`);
+}
+
+/** For routes that read the store directly. @throws EpoxyError notReady */
+export function assertNoLoss({ problems, problemCodes }: ReplicaReport): void {
+  const loss = problems.find((_, i) => problemCodes?.[i] === "recordsLost");
+  if (loss !== undefined) throw new EpoxyError("notReady", loss);
 }

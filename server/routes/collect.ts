@@ -1,4 +1,5 @@
 /** `GET /gateway/collect`: the lists of the Consul gateway (spec/CONSUL.md step 7a). It is not part of the public API. */
+
 import type { FastifyInstance } from "fastify";
 import { streamName } from "../changes/search.ts";
 import { type CollectInput, collectPage } from "../collect/page.ts";
@@ -7,6 +8,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, expected, parseQuery } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
+import { assertNoLoss } from "./active.ts";
 import { LIST_MODES, listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
 
@@ -22,6 +24,7 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
     const [read, entries] = [oneOf(query.read, LIST_MODES, "query.read"), oneOf(query.entries, ENTRIES, "query.entries")];
     if (entries === "none" && read !== "local") throw expected("query.read", "local, since query.entries is none");
     if (!/^[1-9]\d{0,8}$/.test(keysPerFolder)) throw expected("query.keysPerFolder", "an integer from 1 to 999999999");
+    assertNoLoss(deps.replica.report());
     const stream = streamName(deps);
     const input: CollectInput = {
       prefix: prefixOf(query.prefix),

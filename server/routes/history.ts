@@ -1,4 +1,5 @@
 /** `GET /v1/history`: the versions of a key. The key is a parameter, because every path below `/v1/kv/` names a key. */
+
 import type { FastifyInstance } from "fastify";
 import { Type } from "typebox";
 import { checkPermission } from "../access/tokens.ts";
@@ -8,6 +9,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, checkKey, expected, parseQuery, positiveOf, valueToJson } from "../http/json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
+import { assertNoLoss } from "./active.ts";
 import { LIST_MODES } from "./lists.ts";
 import { costOf } from "./read-mode.ts";
 import { TimeoutHeaders } from "./schemas/headers.ts";
@@ -47,6 +49,7 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
     const mode = LIST_MODES.find((known) => known === (query.read ?? "linearizable"));
     if (mode === undefined) throw expected("query.read", LIST_MODES.join(" or "));
     const [isPreview, timeoutMs, cursor] = [booleanOf(query.preview, "query.preview"), timeoutOf(headers), query.cursor || undefined];
+    assertNoLoss(deps.replica.report());
     // A linearizable read waits until this datacenter has executed every acknowledged write of the key.
     const read = () => deps.replica.read(key, mode, timeoutMs);
     const current = cursor === undefined ? await admission.run(read, { cost: costOf(mode) }) : undefined;

@@ -53,6 +53,13 @@ export const SETTINGS = {
     arg: "<size>",
     help: "the store's space, such as 50GiB, for alerts and the log (default: Redis's maxmemory)",
   },
+  verifyIntervalMs: {
+    kind: "milliseconds",
+    default: "30000",
+    max: 3_600_000,
+    arg: "<ms>",
+    help: "compare 1,024 keys with the other datacenters this often; 0: never (default %s)",
+  },
   temporal: { foreignVariable: "TEMPORAL_ADDRESS", arg: "<host:port>", help: "this datacenter's Temporal (or TEMPORAL_ADDRESS)" },
   temporalNamespace: { foreignVariable: "TEMPORAL_NAMESPACE", arg: "<name>", help: "its namespace (or TEMPORAL_NAMESPACE)" },
   temporalUi: {},

@@ -1,10 +1,12 @@
 /** The table of all metrics. The `Meter` takes only these names, and counts measurements under other names. */
+
 import { Gauge, Registry } from "prom-client";
 import type { ReplicaReport } from "../../proposals/api.ts";
 import type { Meter } from "../../proposals/ports.ts";
 import type { DatabaseStore } from "../../proposals/store/database.ts";
 import { RECORD_KINDS } from "../../protocol/wire/records.ts";
 import { clockSkewSeconds } from "./clock-skew.ts";
+import { differenceGauges } from "./differences.ts";
 import { addGauges } from "./gauge.ts";
 import { addRuntimeMetrics } from "./runtime-metrics.ts";
 import { createCounter, createHistogram, type Labels, type Recorder } from "./series.ts";
@@ -92,6 +94,11 @@ export const METRICS = {
     help: "Records found with a wrong checksum, by kind.",
     labels: ["kind"],
     known: RECORD_KINDS.map((kind) => ({ kind })),
+  },
+  epoxy_verified_records_total: {
+    type: "counter",
+    help: "Records that this server has read to compare them with the other datacenters.",
+    labels: [],
   },
   epoxy_digests_compared_total: {
     type: "counter",
@@ -277,6 +284,7 @@ function registerGauges(registry: Registry, report: () => ReplicaReport | null, 
     p.roundTripMs === null || !p.reachable ? null : p.roundTripMs / 1000,
   );
   addGauges(registry, [
+    ...differenceGauges(report),
     {
       name: "epoxy_clock_skew_seconds",
       help: "How far the clock of this process is from those of its peers: the lower median of the absolute differences. Missing while no peer responds.",

@@ -1,47 +1,16 @@
 /** The life of a cluster as the guides describe it: `epoxy start`, `epoxy init`, a lost disk, `epoxy members rejoin`, and a restore. */
+
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
-import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
+import { test } from "node:test";
 import { runCli } from "../cli/api-stub.ts";
-import { apiAt, bodyOf, untilServing } from "../support/api.ts";
-import { freeBase, launcher } from "../support/cluster.ts";
-import { startShippedRedis } from "../support/redis.ts";
+import { bodyOf, untilServing } from "../support/api.ts";
+import { freeBase } from "../support/cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { startTemporal } from "../workflows/support/temporal.ts";
+import { datacenterAt } from "./started-datacenter.ts";
 
 const names = ["lima", "paris", "tokyo"];
-
-async function datacenterAt(t: TestContext, name: string, port: number, temporal: string) {
-  const api = apiAt(`http://127.0.0.1:${port}`);
-  let redis = await startShippedRedis();
-  let stop = async () => {};
-  t.after(() => stop().then(() => redis.stop()));
-  return {
-    api,
-    listed: `${name}=http://127.0.0.1:${port + 1}`,
-    store: () => asEpoxyUser(redis.url),
-    folder: () => redis.folder,
-    start() {
-      const listen = ["--api-listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 1}`];
-      const args = ["start", "--name", name, "--store", asEpoxyUser(redis.url), "--temporal", temporal, ...listen];
-      const child = spawn(process.execPath, [launcher, ...args], { stdio: "ignore" });
-      const exited = once(child, "exit");
-      stop = async () => {
-        child.kill("SIGTERM");
-        await exited;
-      };
-    },
-    stop: () => stop(),
-    async loseDisk() {
-      await stop();
-      await redis.stop();
-      redis = await startShippedRedis();
-    },
-  };
-}
 
 test("a cluster is formed, loses the coordinator's disk, and is restored from a backup", { timeout: 4 * hangTimeoutMs }, async (t) => {
   const temporal = await startTemporal();

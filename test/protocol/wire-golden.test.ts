@@ -65,7 +65,7 @@ const examples: Example[] = [
   // The kinds of the first release, since a published vector never changes.
   replyOf(
     "of every kind",
-    replies.filter(({ kind }) => kind !== "payloadMissing"),
+    replies.filter(({ kind }) => kind !== "payloadMissing" && kind !== "inspected"),
   ),
   requestOf("with leases", requestHeader, [leaseRequest]),
   replyOf("with leases", leaseReplies),

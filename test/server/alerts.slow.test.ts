@@ -116,6 +116,7 @@ const states: readonly State[] = [
   ...(
     [
       ["EpoxyRecoveries", "epoxy_recoveries_total", 150],
+      ["EpoxyRecordsDiffer", "epoxy_differing_records", 1],
       ["EpoxyDamagedRecords", 'epoxy_damaged_records_total{kind="value"}', 1],
       ["EpoxyVotersDiffer", 'epoxy_digests_compared_total{with="voters",outcome="differs"}', 1],
       ["EpoxyCopyDiffered", 'epoxy_digests_compared_total{with="old voters",outcome="differs"}', 1],
@@ -127,6 +128,11 @@ const states: readonly State[] = [
     change: (all: Series) => set(all, "server-2", { [series]: grows(each) }),
     alerts: [`${alert} server-2`],
   })),
+  {
+    name: "a store has lost records",
+    change: (all) => set(all, "server-3", { epoxy_store_has_lost_records: stays(1) }),
+    alerts: ["EpoxyRecordsLost server-3"],
+  },
   {
     name: "a PostgreSQL session holds a snapshot",
     change: (all) => inThree(all, { epoxy_store_oldest_snapshot_age_transactions: grows(15_000) }),

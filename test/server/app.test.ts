@@ -139,6 +139,8 @@ test("the OpenAPI document has every route, and a page", async (t) => {
     "/v1/leases/{id}",
     "/v1/leases/{id}/release",
     "/v1/leases/{id}/renew",
+    "/v1/verify",
+    "/v1/verify/accept-loss",
     "/v1/watch",
     "/v1/backup",
     "/v1/backup/confirm",

@@ -141,6 +141,7 @@ export function fakeChanges(): AppDeps["store"] & { push(change: Change): void; 
     recordIds: async () => [],
     read: async () => [],
     readCached: async () => [],
+    integrity: { countLost: async () => 0, readIntact: async () => [] },
     async changesBackFrom(position, { limit, bytesMax }) {
       const found: Change[] = [];
       for (

@@ -94,6 +94,8 @@ test("keys, lists, reads, proposals and multiplexed requests", async (t) => {
     ["GET /v1/leases"],
     ["GET /v1/backup"],
     ["POST /v1/backup/confirm", {}],
+    ["GET /v1/verify"],
+    ["POST /v1/verify/accept-loss", {}],
     ["GET /v1/instances/1.1"],
     ["GET /metrics"],
     ["GET /console/keys?search=a/"],

@@ -224,6 +224,11 @@ export const anyRequest: fc.Arbitrary<PeerRequest> = fc.oneof(
   variant("closePrepare", { epoch: anyEpoch, ballot: anyBallot }),
   variant("closeAccept", { epoch: anyEpoch, ballot: anyBallot, link: anyChainLink }),
   variant("snapshotPage", { cursor: anyText }),
+  variant("inspect", {
+    after: struct({ prefix: anyFrontier, listed: few(anyInstanceId) }),
+    range: orNull(struct({ from: anyKey, before: anyKey, sum: anyUint })),
+    names: few(anyKey),
+  }),
   variant("snapshotChanges", { after: anyText }),
 );
 
@@ -268,6 +273,16 @@ export const anyReply: fc.Arbitrary<PeerReply> = fc.oneof(
   variant("closeAccepted", {}),
   variant("closeNack", { ballot: anyBallot }),
   variant("snapshotRecords", { writes: few(anyStateWrite), cursor: orNull(anyText) }),
+  variant("inspected", {
+    epoch: anyEpoch,
+    serves: fc.boolean(),
+    hasLoss: fc.boolean(),
+    records: orNull(
+      few(struct({ name: anyKey, condition: fc.constantFrom("intact", "lost", "corrupt"), version: anyUint, hash: anyUint })),
+    ),
+    next: orNull(anyKey),
+    executed: orNull(struct({ prefix: anyFrontier, listed: few(anyInstanceId) })),
+  }),
   variant("snapshotChangesOk", {
     changes: few(anyChange, 2),
     position: anyText,
@@ -355,6 +370,7 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     gaps: few(struct({ replica: anyReplicaId, from: anyUint, to: anyUint })),
   }),
   previous: struct({ untilMs: anyUint }),
+  loss: struct({ suspendsVoting: fc.boolean(), names: few(anyKey) }),
   backup: struct({ takenAtMs: anyUint }),
   counts: struct({ copiedIn: maybeEpoch, counts: few(struct({ lease: anyLeaseId, renewals: anyUint, countedMs: anyUint })) }),
   processes: struct({ processes: few(struct({ name: anyText, build: anyText, format: anyUint, beat: anyUint })) }),

@@ -70,6 +70,7 @@ type StartOptions = {
   readonly clocks?: Partial<Clock>;
   readonly meter?: Parameters<typeof createReplica>[0]["meter"];
   readonly cacheEntriesMax?: number;
+  readonly verifyIntervalMs?: number;
   readonly permissions?: StorePermissions;
 };
 
@@ -191,6 +192,7 @@ export async function createMemoryCluster({
       permissions,
       clocks,
       meter,
+      verifyIntervalMs,
       ...cache
     }: StartOptions = {},
   ): Promise<Process> {
@@ -239,7 +241,7 @@ export async function createMemoryCluster({
         log,
         meter: meter ?? { count: quiet, observe: quiet },
       },
-      { build: "test", processName: name, loops, onFatal: (error) => broken.push(error) },
+      { build: "test", processName: name, loops, verifyIntervalMs, onFatal: (error) => broken.push(error) },
     );
     const leave = () => {
       datacenter.processes = datacenter.processes.filter((one) => one !== process);

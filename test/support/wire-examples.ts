@@ -1,4 +1,5 @@
 /** One message and record of every kind, with every kind of command and result in them. Their bytes are in test/vectors. */
+
 import { instanceId } from "../../protocol/ids.ts";
 import type { PeerReply, PeerRequest, ReplyHeader, RequestHeader, SyncState } from "../../protocol/messages.ts";
 import type {
@@ -21,6 +22,7 @@ import type {
   Slot,
   Write,
 } from "../../protocol/types.ts";
+import { inspect, inspected } from "./inspect-examples.ts";
 
 const r = (id: number) => id as ReplicaId;
 const id = (replica: number, slot: number) => instanceId(r(replica), slot as Slot);
@@ -220,6 +222,7 @@ export const requestExamples: { readonly [K in PeerRequest["kind"]]: PeerRequest
   closeAccept: { kind: "closeAccept", epoch, ballot, link },
   snapshotPage: { kind: "snapshotPage", cursor: `v${key}` },
   snapshotChanges: { kind: "snapshotChanges", after: "1790000000000-3" },
+  inspect,
 };
 
 export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { readonly kind: K } } = {
@@ -257,6 +260,7 @@ export const replyExamples: { readonly [K in PeerReply["kind"]]: PeerReply & { r
   closeAccepted: { kind: "closeAccepted" },
   closeNack: { kind: "closeNack", ballot },
   snapshotRecords: { kind: "snapshotRecords", writes, cursor: null },
+  inspected,
   snapshotChangesOk: {
     kind: "snapshotChangesOk",
     changes: [change],
@@ -384,6 +388,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
   resync: [{ transfer: null, discarded: { executed: [], globalFloor: [] }, gaps: [{ replica: 1 as ReplicaId, from: 7, to: 900 }] }],
   previous: [{ untilMs: 1_790_000_000_000 }],
+  loss: [{ suspendsVoting: false, names: ["kcolor"] }],
   backup: [{ takenAtMs: 1_790_000_000_000 }],
   counts: [{ copiedIn: 3 as Epoch, counts: [{ lease, renewals: 2, countedMs: 604_800_000 }] }],
   processes: [{ processes: [{ name: "server 4711 on paris-1", build: "0.1.0", format: 1, beat: 12 }] }],

@@ -1,4 +1,5 @@
 /** A replica's durable state in PostgreSQL 15 or newer, or in Citus. Decision 28 has the design. */
+
 import { randomBytes } from "node:crypto";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
@@ -11,6 +12,7 @@ import { type BatchWriter, createBatchWriter } from "./commit.ts";
 import { sampleContents } from "./contents.ts";
 import { type Link, openLink } from "./link.ts";
 import { createLiveIndexBuilder } from "./live-index.ts";
+import { lostRows } from "./lost-rows.ts";
 import { backendReads, headReads, tombstoneIndex } from "./reads.ts";
 import type { Read } from "./session.ts";
 import { type PostgresAddress, parsePostgresUrl } from "./url.ts";
@@ -80,6 +82,7 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
     ...createBatchWriter(link, { changesMax, changesBytesMax, resendMs, callBytesMax }),
     ...backendReads(read, hasLiveIndex),
     ...headReads(read),
+    ...lostRows(link),
     scans: backendReads(scan, hasLiveIndex),
     tombstones: tombstoneIndex(scan),
     moveNames: async () => false,

@@ -1,17 +1,18 @@
 -- Commits one batch of optimistic transactions (../README.md). A resent batch gets its stored reply. Otherwise each group of independent
 -- transactions (groups.ts) takes four steps, with the same effect as if they ran in turn. The counter and the reply are stored last.
 --
--- scripts.ts prepends `call`, `openNames`, the constants in upper case, and all key names that do not come from KEYS.
+-- scripts.ts prepends `call`, `findLost`, `openNames`, the constants in upper case, and all key names that do not come from KEYS.
 --
 -- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
--- ARGV: one flat list, built by pack.ts and encoded by values.ts. Five values describe the batch, and its groups follow. Each part begins
+-- ARGV: one flat list, built by pack.ts and encoded by values.ts. The batch comes first, and its groups follow. Each part begins
 -- with a header, which has the position after each of its lists:
+--   the batch       6 values; the records that its commands found absent, for `findLost`.
 --   a group         7 values; the names of its small, large and absent records; tags; puts. Its transactions follow.
 --   a transaction   7 values; adds to the open set and to the state index; removals; appends; the digest delta in 4 parts, unless it is 0.
 --   its removals    6 values; drops of records, open members and open ranges; adds and drops of tombstones; drops from the state index.
 --                   Most transactions have none, and then no header for them either.
 -- Returns "COUNTER|FAILED;FAILED;..": for each transaction the positions of its failed checks with commas between them, or nothing if it
--- was applied. The position after its last check means that it yielded to a claim.
+-- was applied. The position after its last check means that it yielded to a claim. "|LOST,LOST,.." follows if `findLost` has found any.
 --
 -- Redis runs this whole file for each batch. A table or a closure costs about 1,000 instructions, a conversion between a number and a
 -- string up to 3,500, and a command 4,000 or more. So the lists are ranges of one table, and the functions capture no locals.
@@ -91,8 +92,11 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
   return stale
 end
 
+-- This precedes the writes, which would hide a loss.
+local at = batch[6]
+local lost = at > 7 and findLost(batch, 7, at)
+
 -- One MGET reads the claim, the totals that the batch changes, and the first small records of its first group.
-local at = 6
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000
 local found, lastUsed, digest, keptCount, keptBytes
 if changesState then
@@ -262,5 +266,6 @@ if lastId then call('SET', lastChangeKey, lastId) end
 local counter = applied and call('INCR', counterKey)
 counter = counter and string.format(counter < 2 ^ 31 and '%d' or '%.0f', counter) or call('GET', counterKey) or '0'
 local reply = counter .. '|' .. failures
+if lost then reply = reply .. '|' .. table.concat(lost, ',') end
 if canWrite and (call('HSET', outcomes, place, number .. ':' .. reply) == 1 or place == '0') then call('EXPIRE', outcomes, REMEMBERED_S) end
 return reply

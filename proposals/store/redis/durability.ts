@@ -1,4 +1,5 @@
 /** Checks that Redis is durable: that acknowledged writes survive a power loss and a restart. */
+import type { Evictions } from "../database.ts";
 import { KEY_PREFIXES, LEASE_PREFIX } from "../keys.ts";
 import { busyReplyOf, describeError } from "./errors.ts";
 
@@ -40,7 +41,10 @@ export const DEFAULT_USER_LINE = "user default off ~* &* +@all";
  * @param asDefaultUser a fallback for a Redis that does not let this process query the default user's permissions
  * @returns the check. It returns each problem as "what is wrong: what to do". @throws EpoxyError notReady
  */
-export function createDurabilityCheck(asDefaultUser: AsDefaultUser): (call: Call) => Promise<string[]> {
+export function createDurabilityCheck(
+  asDefaultUser: AsDefaultUser,
+  onEvictions?: (found: Evictions) => void,
+): (call: Call) => Promise<string[]> {
   let run: string | null = null;
   let beginsFile = false;
   const check = async (call: Call): Promise<string[]> => {
@@ -50,6 +54,8 @@ export function createDurabilityCheck(asDefaultUser: AsDefaultUser): (call: Call
     const found = await unlessRefused(call("INFO", "all"));
     if (found === null) return ["Redis does not say whether it keeps what it acknowledges: allow INFO."];
     const info = `${found}`;
+    const count = Number(/^evicted_keys:(\d+)/m.exec(info)?.[1] ?? 0);
+    onEvictions?.({ count, isEnabled: (settings.get("maxmemory-policy") ?? "noeviction") !== "noeviction" });
     const isWriting = /^aof_rewrite_(in_progress|scheduled):1/m.test(info);
     const runNow = /^run_id:(\w+)/m.exec(info)?.[1] ?? "";
     // If the rewrite began before this process checked, only an older file proves that it is not the first. Redis reports the older file's

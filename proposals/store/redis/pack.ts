@@ -3,7 +3,7 @@
  * list within it is already in the form in which a Redis command takes it.
  */
 import { assert } from "../../../protocol/assert.ts";
-import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, writesAnything } from "../backend.ts";
+import { BATCHES_REMEMBERED, type Batch, type BatchOutcome, type BatchTransaction, type Listed, writesAnything } from "../backend.ts";
 import type { Argument } from "./command.ts";
 import { type Check, type Group, groupsOf } from "./groups.ts";
 import { argumentsOf, createWriter, type Writer, writeBoolean, writeBytes, writeNumber, writeString } from "./values.ts";
@@ -29,6 +29,12 @@ export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: P
   writeBoolean(writer, wasSent);
   writeBoolean(writer, writesAnything(batch));
   writeBoolean(writer, transactions.some(changesState));
+  const missed = missedBy(transactions);
+  packEnds(writer, [2 * missed.length]);
+  for (const { member, name } of missed) {
+    writeString(writer, member);
+    writeString(writer, name, prefix);
+  }
   const order: (readonly Check[])[] = [];
   for (const group of groupsOf(transactions)) {
     const checks = packGroup(writer, group, prefix);
@@ -39,6 +45,12 @@ export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: P
     }
   }
   return { args: argumentsOf(writer), order };
+}
+
+function missedBy(transactions: readonly BatchTransaction[]): Listed[] {
+  const all: Listed[] = [];
+  for (const { missed = [] } of transactions) for (const record of missed) all.push(record);
+  return all;
 }
 
 function changesState({ appends, digestDelta }: BatchTransaction): boolean {
@@ -132,14 +144,15 @@ function packAdds(writer: Writer, members: readonly string[]): void {
   }
 }
 
-/** Parses the script's reply, `COUNTER|FAILED;FAILED;..`, and maps its positions back to those in each transaction. */
+/** Parses the script's reply, `COUNTER|FAILED;FAILED;..[|LOST,..]`, and maps its positions back to those in each transaction. */
 export function parseOutcome(reply: string, { transactions }: Batch, order: CheckOrder): BatchOutcome {
   const separator = reply.indexOf("|");
   const counter = Number(reply.slice(0, separator));
   assert(separator > 0 && Number.isSafeInteger(counter), `not a reply of the script: ${reply.slice(0, 100)}`);
   // Only the semicolons follow if every transaction was applied.
   if (reply.length === separator + transactions.length) return { counter, failed: transactions.map(() => []) };
-  const lists = reply.slice(separator + 1).split(";");
+  const [failures = "", lost] = reply.slice(separator + 1).split("|");
+  const lists = failures.split(";");
   assert(lists.length === transactions.length, `not the reply to ${transactions.length} transactions: ${reply.slice(0, 100)}`);
   const failed = transactions.map(({ checks }, i) => {
     if (lists[i] === "") return [];
@@ -147,5 +160,7 @@ export function parseOutcome(reply: string, { transactions }: Batch, order: Chec
     // The position after the last check stands for a claim.
     return stale.has(undefined) ? [checks.length] : checks.flatMap((check, position) => (stale.has(check) ? [position] : []));
   });
-  return { counter, failed };
+  if (lost === undefined) return { counter, failed };
+  const missed = missedBy(transactions);
+  return { counter, failed, lost: lost.split(",").flatMap((position) => missed[Number(position)]?.name ?? []) };
 }

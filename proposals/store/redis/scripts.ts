@@ -9,7 +9,16 @@ import type { RedisStoreOptions } from "./options.ts";
 export type Script = { readonly source: string; readonly keys: readonly Buffer[] };
 export type Scripts = Readonly<
   Record<
-    "compareAndWrite" | "listNames" | "countNames" | "countLeaves" | "sampleNames" | "moveNames" | "indexTombstones" | "readChanges",
+    | "compareAndWrite"
+    | "listNames"
+    | "countNames"
+    | "countLeaves"
+    | "sampleNames"
+    | "moveNames"
+    | "indexTombstones"
+    | "readChanges"
+    | "findLost"
+    | "findLostInstances",
     Script
   >
 >;
@@ -27,6 +36,8 @@ const sources = {
   names: read("names"),
   changeNames: read("change-names"),
   indexTombstones: read("index-tombstones"),
+  findLost: read("find-lost"),
+  findLostInstances: read("find-lost-instances"),
   listNames: read("list-names"),
   countNames: read("count-names"),
   sampleNames: read("sample-names"),
@@ -50,17 +61,18 @@ export function scriptsFor({
     `local call, ${Object.keys(values).join(", ")} = redis.call, ${Object.values(values).map(literal).join(", ")}\n`;
   const [stateKey, earlyClaimKey] = [prefix + SETS.state, prefix + SETS.earlyClaim];
   const claimKey = prefix + SETS.claim;
-  const names =
-    constants({
-      stateKey,
-      earlyClaimKey,
-      leavesKey: prefix + SETS.leaves,
-      lateBoundsKey: prefix + SETS.lateBounds,
-      countKey: prefix + SETS.namesInLeaves,
-      tombstonesKey: prefix + SETS.tombstones,
-      LIVE: VALUE_PREFIX,
-      DELETED: TOMBSTONE_PREFIX,
-    }) + sources.names;
+  const nameKeys = constants({
+    stateKey,
+    earlyClaimKey,
+    leavesKey: prefix + SETS.leaves,
+    lateBoundsKey: prefix + SETS.lateBounds,
+    countKey: prefix + SETS.namesInLeaves,
+    tombstonesKey: prefix + SETS.tombstones,
+    LIVE: VALUE_PREFIX,
+    DELETED: TOMBSTONE_PREFIX,
+  });
+  const names = nameKeys + sources.names;
+  const findLost = `local function findLost(list, from, to)\n${nameKeys}${sources.findLost}end\n`;
   // Few batches delete or move names. In a function of their own, the functions for that are created only for those.
   const openNames = `local function openNames()\n${names}${sources.changeNames}
     return { dropFromLeaves = dropFromLeaves, moveTombstones = moveTombstones } end\n`;
@@ -83,9 +95,11 @@ export function scriptsFor({
   });
   return {
     compareAndWrite: {
-      source: openNames + settings + sources.compareAndWrite,
+      source: findLost + openNames + settings + sources.compareAndWrite,
       keys: [outcomesName(processId), SETS.counter].map((name) => Buffer.from(prefix + name, "latin1")),
     },
+    findLost: { source: `${findLost}return findLost(ARGV, 1, #ARGV + 1) or {}`, keys: [] },
+    findLostInstances: { source: constants({ openKey: prefix + SETS.open }) + sources.findLostInstances, keys: [] },
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
     countLeaves: { source: `${names}return call('ZCARD', boundsKey)`, keys: [] },

@@ -6,7 +6,7 @@ import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits } from "../../../protocol/limits.ts";
 import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
-import type { DatabaseStore } from "../database.ts";
+import type { DatabaseStore, Evictions } from "../database.ts";
 import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { createChecksumCodec, type RecordCodec } from "../record-codec.ts";
@@ -59,7 +59,10 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
       const fix = "check its maxclients and any proxy, or allow ACL DRYRUN, which needs no second connection";
       throw new EpoxyError("notReady", `Redis does not serve a second connection (${cause.message}): ${fix}`, {}, { cause });
     });
-  const checkDurability = createDurabilityCheck(asDefaultUser);
+  let evictions: Evictions = { count: 0, isEnabled: false };
+  const checkDurability = createDurabilityCheck(asDefaultUser, (found) => {
+    evictions = found;
+  });
   const checkMaxmemory = createMaxmemoryCheck();
   const scripts = scriptsFor({ ...options, processId });
   const sender = createSender({ redis, script: scripts.compareAndWrite, processId, options, limits, checkDurability });
@@ -84,6 +87,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     reachable: () => sender.session() !== null,
     whyUnusable: sender.whyUnusable,
     checkDurability: () => checkDurability((...command) => sender.call(command)),
+    evictions: () => evictions,
     checkCapacity: () => checkMaxmemory((...command) => sender.call(command)),
     checkAdvisories: () => checkAdvisories((...command) => sender.call(command)),
     usage: () => readUsage((...command) => sender.call(command), prefix),
@@ -138,6 +142,11 @@ function redisBackend({ codec, sender, scripts, redis, prefix, processId, capaci
         limit,
       ]);
       return (found as Buffer[]).map((member) => member.toString("latin1"));
+    },
+    async findLost(set, records) {
+      const args = records.flatMap(({ member, name }) => [Buffer.from(member, "latin1"), key(name)]);
+      const positions = (await run(set === "open" ? scripts.findLostInstances : scripts.findLost, ...args)) as number[];
+      return positions.flatMap((position) => records[position]?.name ?? []);
     },
     entries: readChanges,
     firstPosition: async () => (await readChanges(NO_ENTRIES)).first,

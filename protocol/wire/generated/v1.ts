@@ -3830,6 +3830,230 @@ export function writeNotedKvValue(bc: bare.ByteCursor, x: NotedKvValue): void {
  */
 export type PayloadMissing = null
 
+/**
+ * A name in the index of replicated records, or a bound of a range of them: at most 1,026 bytes.
+ */
+export type StateName = scalars.StateName
+
+export const readStateName = scalars.readStateName
+
+export const writeStateName = scalars.writeStateName
+
+export type StateNames = readonly StateName[]
+
+export function readStateNames(bc: bare.ByteCursor): StateNames {
+    const len = bare.readLength(bc, bounds.StateNames)
+    if (len === 0) {
+        return []
+    }
+    const result = [readStateName(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readStateName(bc)
+    }
+    return result
+}
+
+export function writeStateNames(bc: bare.ByteCursor, x: StateNames): void {
+    bare.writeLength(bc, x.length, bounds.StateNames)
+    for (let i = 0; i < x.length; i++) {
+        writeStateName(bc, x[i]!)
+    }
+}
+
+/**
+ * `before` is excluded. `sum`: that of the sender's hashes in the range, modulo 2^48.
+ */
+export type InspectedRange = {
+    readonly from: StateName
+    readonly before: StateName
+    readonly sum: number
+}
+
+export function readInspectedRange(bc: bare.ByteCursor): InspectedRange {
+    return {
+        from: readStateName(bc),
+        before: readStateName(bc),
+        sum: bare.readUintSafe(bc),
+    }
+}
+
+export function writeInspectedRange(bc: bare.ByteCursor, x: InspectedRange): void {
+    writeStateName(bc, x.from)
+    writeStateName(bc, x.before)
+    bare.writeUintSafe(bc, x.sum)
+}
+
+function read12(bc: bare.ByteCursor): InspectedRange | null {
+    return bare.readBool(bc) ? readInspectedRange(bc) : null
+}
+
+function write12(bc: bare.ByteCursor, x: InspectedRange | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeInspectedRange(bc, x)
+    }
+}
+
+/**
+ * Sent as a SnapshotChanges whose position is "inspect " and these bytes in base64. An older build refuses that position.
+ */
+export type Inspect = {
+    readonly after: ExecutedSet
+    readonly range: InspectedRange | null
+    readonly names: StateNames
+}
+
+export function readInspect(bc: bare.ByteCursor): Inspect {
+    return {
+        after: readExecutedSet(bc),
+        range: read12(bc),
+        names: readStateNames(bc),
+    }
+}
+
+export function writeInspect(bc: bare.ByteCursor, x: Inspect): void {
+    writeExecutedSet(bc, x.after)
+    write12(bc, x.range)
+    writeStateNames(bc, x.names)
+}
+
+export type RecordCondition = "intact" | "lost" | "corrupt"
+
+export function readRecordCondition(bc: bare.ByteCursor): RecordCondition {
+    const offset = bc.offset
+    const tag = bare.readU8(bc)
+    switch (tag) {
+        case 0:
+            return "intact"
+        case 1:
+            return "lost"
+        case 2:
+            return "corrupt"
+        default: {
+            bc.offset = offset
+            throw new bare.BareError(offset, "invalid tag")
+        }
+    }
+}
+
+export function writeRecordCondition(bc: bare.ByteCursor, x: RecordCondition): void {
+    switch (x) {
+        case "intact": {
+            bare.writeU8(bc, 0)
+            break
+        }
+        case "lost": {
+            bare.writeU8(bc, 1)
+            break
+        }
+        case "corrupt": {
+            bare.writeU8(bc, 2)
+            break
+        }
+    }
+}
+
+/**
+ * `hash`: the first 48 bits of the record's hash in the digest.
+ */
+export type InspectedRecord = {
+    readonly name: StateName
+    readonly condition: RecordCondition
+    readonly version: number
+    readonly hash: number
+}
+
+export function readInspectedRecord(bc: bare.ByteCursor): InspectedRecord {
+    return {
+        name: readStateName(bc),
+        condition: readRecordCondition(bc),
+        version: bare.readUintSafe(bc),
+        hash: bare.readUintSafe(bc),
+    }
+}
+
+export function writeInspectedRecord(bc: bare.ByteCursor, x: InspectedRecord): void {
+    writeStateName(bc, x.name)
+    writeRecordCondition(bc, x.condition)
+    bare.writeUintSafe(bc, x.version)
+    bare.writeUintSafe(bc, x.hash)
+}
+
+export type InspectedRecords = readonly InspectedRecord[]
+
+export function readInspectedRecords(bc: bare.ByteCursor): InspectedRecords {
+    const len = bare.readLength(bc, bounds.InspectedRecords)
+    if (len === 0) {
+        return []
+    }
+    const result = [readInspectedRecord(bc)]
+    for (let i = 1; i < len; i++) {
+        result[i] = readInspectedRecord(bc)
+    }
+    return result
+}
+
+export function writeInspectedRecords(bc: bare.ByteCursor, x: InspectedRecords): void {
+    bare.writeLength(bc, x.length, bounds.InspectedRecords)
+    for (let i = 0; i < x.length; i++) {
+        writeInspectedRecord(bc, x[i]!)
+    }
+}
+
+function read13(bc: bare.ByteCursor): InspectedRecords | null {
+    return bare.readBool(bc) ? readInspectedRecords(bc) : null
+}
+
+function write13(bc: bare.ByteCursor, x: InspectedRecords | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeInspectedRecords(bc, x)
+    }
+}
+
+function read14(bc: bare.ByteCursor): StateName | null {
+    return bare.readBool(bc) ? readStateName(bc) : null
+}
+
+function write14(bc: bare.ByteCursor, x: StateName | null): void {
+    bare.writeBool(bc, x != null)
+    if (x != null) {
+        writeStateName(bc, x)
+    }
+}
+
+/**
+ * No `records`: the range has the sender's sum. `next`: the first name of the range that was not read.
+ */
+export type Inspected = {
+    readonly epoch: Epoch
+    readonly serves: boolean
+    readonly hasLoss: boolean
+    readonly records: InspectedRecords | null
+    readonly next: StateName | null
+    readonly executed: ExecutedSet | null
+}
+
+export function readInspected(bc: bare.ByteCursor): Inspected {
+    return {
+        epoch: readEpoch(bc),
+        serves: bare.readBool(bc),
+        hasLoss: bare.readBool(bc),
+        records: read13(bc),
+        next: read14(bc),
+        executed: read11(bc),
+    }
+}
+
+export function writeInspected(bc: bare.ByteCursor, x: Inspected): void {
+    writeEpoch(bc, x.epoch)
+    bare.writeBool(bc, x.serves)
+    bare.writeBool(bc, x.hasLoss)
+    write13(bc, x.records)
+    write14(bc, x.next)
+    write11(bc, x.executed)
+}
+
 export type Reply =
     | { readonly tag: "PreAcceptOk"; readonly val: PreAcceptOk }
     | { readonly tag: "AcceptOk"; readonly val: AcceptOk }
@@ -3859,6 +4083,7 @@ export type Reply =
     | { readonly tag: "LeasedKvValue"; readonly val: LeasedKvValue }
     | { readonly tag: "NotedKvValue"; readonly val: NotedKvValue }
     | { readonly tag: "PayloadMissing"; readonly val: PayloadMissing }
+    | { readonly tag: "Inspected"; readonly val: Inspected }
 
 export function readReply(bc: bare.ByteCursor): Reply {
     const offset = bc.offset
@@ -3920,6 +4145,8 @@ export function readReply(bc: bare.ByteCursor): Reply {
             return { tag: "NotedKvValue", val: readNotedKvValue(bc) }
         case 27:
             return { tag: "PayloadMissing", val: null }
+        case 28:
+            return { tag: "Inspected", val: readInspected(bc) }
         default: {
             bc.offset = offset
             throw new bare.BareError(offset, "invalid tag")
@@ -4064,6 +4291,11 @@ export function writeReply(bc: bare.ByteCursor, x: Reply): void {
         }
         case "PayloadMissing": {
             bare.writeU8(bc, 27)
+            break
+        }
+        case "Inspected": {
+            bare.writeU8(bc, 28)
+            writeInspected(bc, x.val)
             break
         }
     }

@@ -1,0 +1,51 @@
+/** Lets a replica serve again without its lost records, if no voter is left to rejoin from (INTEGRITY step 7). */
+import { EpoxyError } from "../../protocol/errors.ts";
+import { type Context, membersOf } from "../core/context.ts";
+import { ownStatus } from "../core/identity.ts";
+import { CorruptRecord } from "../ports.ts";
+import { inspectAt, otherVoters } from "./inspect.ts";
+import type { LossMark } from "./loss-mark.ts";
+
+/** Implements `Replica.acceptLoss`. */
+export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean> {
+  const { store, votingGuard } = ctx;
+  await mark.load();
+  if (votingGuard.loss === null) return false;
+  await assertLastResort(ctx);
+  await store.integrity.reconcile().catch((error: unknown) => {
+    if (!(error instanceof CorruptRecord)) throw error;
+    throw refusal("this store also has corrupt records. Delete those that `epoxy verify` names from it, or restore a backup");
+  });
+  // The scan can take minutes, in which an operator may have accepted the loss at another voter.
+  await assertLastResort(ctx);
+  await mark.maintain();
+  await store.transact((tx) => {
+    if (tx.get("loss", "")?.suspendsVoting === true) throw refusal(LOST_VOTES);
+    tx.put({ kind: "loss", id: "", record: null });
+  });
+  await mark.load();
+  ctx.log.warn({}, "an operator has accepted the loss of records: this replica serves without them");
+  return true;
+}
+
+const LOST_VOTES =
+  "this replica has lost votes or the list of members, so it must not vote again. Use another datacenter, or restore a backup";
+
+async function assertLastResort(ctx: Context): Promise<void> {
+  const { loss } = ctx.votingGuard;
+  if (loss?.suspendsVoting === true) throw refusal(LOST_VOTES);
+  if (ownStatus(ctx) !== "active") throw refusal("this datacenter does not vote. Use one that does");
+  const suspension = ctx.votingGuard.suspension();
+  if (suspension !== null) throw new EpoxyError("notReady", suspension);
+  for (const id of otherVoters(ctx)) {
+    const name = membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
+    const reply = await inspectAt(ctx, id, { names: loss?.names ?? [] }, ctx.limits.downloadTimeoutMs);
+    if (reply.kind === "unverified")
+      throw refusal(`${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`);
+    if (!reply.hasLoss) throw refusal(`${name} knows of no loss in its store. Run \`epoxy verify\`, and let this datacenter rejoin`);
+  }
+}
+
+function refusal(reason: string): EpoxyError {
+  return new EpoxyError("badRequest", `the loss was not accepted: ${reason} (docs/operating/lost-records.md)`);
+}

@@ -1,0 +1,117 @@
+/** One member's side of a comparison: it reports the records that its store really has (INTEGRITY step 8). */
+import { sumOfHashes } from "../../protocol/comparison.ts";
+import { EpoxyError } from "../../protocol/errors.ts";
+import { instanceName } from "../../protocol/ids.ts";
+import type { InspectedRecord, PeerReplyOf, PeerRequestOf } from "../../protocol/messages.ts";
+import { RECORDS_END } from "../../protocol/state-names.ts";
+import type { Epoch, ReplicaId } from "../../protocol/types.ts";
+import { allOpen, type Context } from "../core/context.ts";
+import { ownStatus } from "../core/identity.ts";
+import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { READ_TOGETHER } from "../core/page-size.ts";
+import { quorumReachable } from "../core/reachable.ts";
+import { type InspectedPage, PeerUnreachable } from "../ports.ts";
+import { repairValues } from "../recovery/corruption.ts";
+import { whyNotServing } from "../sync/catch-up.ts";
+import { awaitExecuted, NO_INSTANCES, readExecuted } from "./barrier.ts";
+
+export type Inspected = PeerReplyOf<"inspected">;
+export type Query = Partial<Omit<PeerRequestOf<"inspect">, "kind">>;
+/** Why a member was not inspected. */
+export type Unverified = { readonly kind: "unverified"; readonly reason: string; readonly isOlderBuild: boolean };
+
+/** The largest page. Each page costs a round trip between regions, and its records are hashed a few at a time. */
+export const PAGE = { limit: 16_384, bytesMax: 16 * 1024 * 1024 } as const;
+/** The other members may have more in the same range. */
+const PEER_PAGE = { limit: 2 * PAGE.limit, bytesMax: 2 * PAGE.bytesMax } as const;
+
+/** @throws EpoxyError notReady */
+export async function handleInspect(ctx: Context, { after = NO_INSTANCES, range = null, names = [] }: Query): Promise<Inspected> {
+  const { count: _, ...reply } = await inspectWith(ctx, async () => {
+    await awaitExecuted(ctx, after);
+    return range === null ? readNames(ctx, names) : readPage(ctx, { ...range, ...PEER_PAGE });
+  });
+  const { records, next } = reply;
+  const isSame = next === null && range?.sum === sumOfHashes(records) && records.every(({ condition }) => condition === "intact");
+  return isSame ? { ...reply, records: null } : reply;
+}
+
+/** Runs a read, and adds what makes it comparable. @throws EpoxyError notReady if the data may have been replaced meanwhile */
+export async function inspectWith(ctx: Context, read: () => Promise<InspectedPage>): Promise<Inspected & InspectedPage> {
+  const { votingGuard } = ctx;
+  const before = await generationOf(ctx);
+  const page = await read();
+  const executed = await readExecuted(ctx);
+  const { epoch, copiedIn, suspensions } = await generationOf(ctx);
+  if (epoch !== before.epoch || copiedIn !== before.copiedIn || suspensions !== before.suspensions)
+    throw new EpoxyError("notReady", CHANGED);
+  void repairValues(
+    ctx,
+    page.records.flatMap(({ name, condition }) => (condition === "corrupt" ? name : [])),
+  );
+  const serves = ownStatus(ctx) === "active" && votingGuard.suspension() === null && whyNotServing(ctx) === null && quorumReachable(ctx);
+  return { kind: "inspected", ...page, epoch, executed, serves, hasLoss: votingGuard.loss !== null };
+}
+
+export const CHANGED = "its epoch or the state of its store changed during the comparison";
+
+async function generationOf({ store, votingGuard }: Context): Promise<{ epoch: Epoch; copiedIn: number; suspensions: number }> {
+  const [[replica], [ends]] = await Promise.all([store.read("replica", [""]), store.read("ends", [""])]);
+  if (replica == null || isReceivingSnapshot(replica)) throw new EpoxyError("notReady", NO_DATA);
+  if (votingGuard.unverifiedStorage !== null) throw new EpoxyError("notReady", votingGuard.unverifiedStorage);
+  return { epoch: replica.epoch, copiedIn: ends?.copiedIn ?? 0, suspensions: votingGuard.suspensions };
+}
+
+const NO_DATA = "this replica has no data to compare, because it is joining or receiving a snapshot";
+
+/** The first page of a pass also looks for the losses that no name in the index shows. */
+export async function readPage(ctx: Context, range: Parameters<Context["store"]["integrity"]["inspect"]>[0]): Promise<InspectedPage> {
+  if (range.from === "") await checkTotals(ctx);
+  return ctx.store.integrity.inspect(range);
+}
+
+export async function checkTotals(ctx: Context): Promise<void> {
+  const { integrity } = ctx.store;
+  const open = (await allOpen(ctx)).map(instanceName);
+  while (open.length > 0) await integrity.findLost("instance", open.splice(0, ctx.limits.pageEntriesMax));
+  await integrity.countLost();
+}
+
+/** Implements `Replica.scanStore`. */
+export async function scanStore(ctx: Context): Promise<void> {
+  for (let from: string | null = ""; from !== null && !ctx.stop.signal.aborted; )
+    from = (await readPage(ctx, { from, before: RECORDS_END, ...PAGE })).next;
+}
+
+/** Goes through the index, so that a record without a name counts as absent, as it does for lists and backups. */
+async function readNames({ store }: Context, names: readonly string[]): Promise<InspectedPage> {
+  const records: InspectedRecord[] = [];
+  const read = (from: string) => store.integrity.inspect({ ...PAGE, from, before: `${from}\0`, limit: 1 });
+  for (let at = 0; at < names.length; at += READ_TOGETHER.least)
+    for (const page of await Promise.all(names.slice(at, at + READ_TOGETHER.least).map(read))) records.push(...page.records);
+  return { records, count: names.length, next: null };
+}
+
+/** Inspects a member, which may be this replica. */
+export async function inspectAt(ctx: Context, id: ReplicaId, query: Query, timeoutMs: number): Promise<Inspected | Unverified> {
+  try {
+    if (id === ctx.identity.replica?.self) return await handleInspect(ctx, query);
+    const request = { kind: "inspect", after: NO_INSTANCES, range: null, names: [], ...query } as const;
+    const { reply } = await ctx.peers.request(id, request, { timeoutMs, signal: ctx.stop.signal });
+    if (reply.kind === "inspected") return reply;
+    if (reply.kind !== "refused") return unverified(NO_DATA);
+    if (reply.code !== "badRequest") return unverified(reply.message);
+    return { ...unverified("it runs an older build, which cannot compare its records"), isOlderBuild: true };
+  } catch (error) {
+    if (error instanceof EpoxyError || error instanceof PeerUnreachable) return unverified(error.message);
+    throw error;
+  }
+}
+
+export function unverified(reason: string): Unverified {
+  return { kind: "unverified", reason, isOlderBuild: false };
+}
+
+export function otherVoters(ctx: Context): ReplicaId[] {
+  return (ctx.identity.chain.at(-1)?.voters ?? []).filter((id) => id !== ctx.identity.replica?.self);
+}

@@ -1,0 +1,108 @@
+/** Stores the proof of a loss, so that all processes of the replica obey it, also after a restart (INTEGRITY steps 4 and 5a). */
+import { thresholds } from "../../protocol/quorum.ts";
+import { stateName } from "../../protocol/state-names.ts";
+import type { LossRecord } from "../../protocol/types.ts";
+import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
+import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { singleFlight } from "../core/single-flight.ts";
+import { CorruptRecord, type RecordRef } from "../ports.ts";
+import { inspectAt, otherVoters } from "./inspect.ts";
+
+export type LossMark = {
+  /** Reads the mark, which another process may have written or deleted. */
+  load(): Promise<void>;
+  /** Called at each heartbeat, after the members were loaded. */
+  maintain(): Promise<void>;
+};
+
+/** Enough for the other voters to notice that the same script has run at their stores. */
+const NAMES_MAX = 16;
+
+export function createLossMark(ctx: Context): LossMark {
+  const { store, votingGuard } = ctx;
+  /** The proof that is not stored yet. */
+  let unsaved: LossRecord | null = null;
+
+  const save = singleFlight(async () => {
+    const proof = unsaved;
+    if (proof === null) return;
+    await store.transact(
+      (tx) => {
+        // A store that was emptied meanwhile must stay empty, so that it can rejoin.
+        if (tx.get("replica", "") !== null) tx.put({ kind: "loss", id: "", record: merge(tx.get("loss", ""), proof) });
+      },
+      { priority: () => "essential" },
+    );
+    if (unsaved === proof) unsaved = null;
+  });
+  const trySave = (): Promise<void> => save().catch(stopOrLog(ctx, "the loss could not be recorded; the next heartbeat will retry"));
+  const survey = singleFlight(() => surveyVoters(ctx).catch(stopOrLog(ctx, "the other voters could not be asked about their stores")));
+
+  function record(refs: readonly RecordRef[]): void {
+    const before = votingGuard.loss;
+    const loss = merge(before, proofOf(refs));
+    if (loss.suspendsVoting === before?.suspendsVoting && loss.names.length === before.names.length) return;
+    unsaved = loss;
+    votingGuard.setLoss(loss);
+    ctx.log.error({ records: refs.slice(0, NAMES_MAX) }, votingGuard.lossProblem() as string);
+    void trySave();
+  }
+  store.integrity.onLoss(record);
+
+  return {
+    async load() {
+      const known = votingGuard.loss;
+      if (unsaved !== null) return;
+      const [stored = null] = await store.read("loss", [""]).catch((error: Error) => {
+        if (error.cause instanceof CorruptRecord) return [{ suspendsVoting: true, names: [] }];
+        throw error;
+      });
+      // A proof that came during the read is newer.
+      if (votingGuard.loss !== known) return;
+      votingGuard.setLoss(stored);
+      if (known === null && stored !== null) ctx.log.error({}, votingGuard.lossProblem() as string);
+    },
+    async maintain() {
+      if (currentLink(ctx) !== null && ctx.identity.members === null && votingGuard.corruptRecords.size === 0)
+        if (!(await checkMembersKey(ctx))) record([{ kind: "value", id: MEMBERS_KEY }]);
+      if (unsaved !== null) await trySave();
+      if (votingGuard.loss !== null || votingGuard.corruptRecords.size > 0) void survey();
+      else votingGuard.setIntactMajority(false);
+    },
+  };
+}
+
+function proofOf(refs: readonly RecordRef[]): LossRecord {
+  return {
+    suspendsVoting: refs.some(({ kind, id }) => kind === "instance" || (kind === "value" && id === MEMBERS_KEY)),
+    names: refs.flatMap(({ kind, id }) => (kind === "value" || kind === "lease" || kind === "row" ? stateName(kind, id) : [])),
+  };
+}
+
+function merge(known: LossRecord | null, proof: LossRecord): LossRecord {
+  return {
+    suspendsVoting: proof.suspendsVoting || known?.suspendsVoting === true,
+    names: [...new Set([...(known?.names ?? []), ...proof.names])].slice(0, NAMES_MAX),
+  };
+}
+
+/** False if the members key is lost. The transaction validates both reads at one instant. */
+function checkMembersKey({ store }: Context): Promise<boolean> {
+  return store.transact((tx) => {
+    const replica = tx.get("replica", "");
+    return replica === null || isReceivingSnapshot(replica) || tx.get("value", MEMBERS_KEY) !== null;
+  });
+}
+
+/** Finds out whether this store can be emptied without risking the last copy of a record. */
+async function surveyVoters(ctx: Context): Promise<void> {
+  const { votingGuard, identity, limits } = ctx;
+  const corrupt = proofOf([...votingGuard.corruptRecords.values()].flatMap((ref) => ref ?? []));
+  const { names } = merge(votingGuard.loss, corrupt);
+  const replies = await Promise.all(otherVoters(ctx).map((id) => inspectAt(ctx, id, { names }, limits.peerTimeoutMs)));
+  const intact = replies.filter(
+    (reply) => reply.kind === "inspected" && reply.serves && reply.records?.every(({ condition }) => condition === "intact"),
+  );
+  votingGuard.setIntactMajority(intact.length >= thresholds(identity.chain.at(-1)?.voters.length ?? 1).slow);
+}

@@ -1,0 +1,81 @@
+/** Runs the comparison for `epoxy verify` and in the background, and remembers the differences for reports (INTEGRITY step 11). */
+import type { Difference } from "../../protocol/comparison.ts";
+import { stateName } from "../../protocol/state-names.ts";
+import type { ReplicaId } from "../../protocol/types.ts";
+import type { ComparedPage, Replica, VerificationReport } from "../api.ts";
+import { type Context, currentLink, membersOf, suspected } from "../core/context.ts";
+import { about } from "../core/log-subject.ts";
+import { type Compared, compareNames, comparePage } from "./compare.ts";
+import { checkTotals, PAGE } from "./inspect.ts";
+
+export type Verifier = Pick<Replica, "verifyPage"> & {
+  /** One step of the background loop. */
+  step(): Promise<void>;
+  report(): VerificationReport;
+};
+
+/** At the default interval of 30 s, a day has 2.9 million records. */
+const BACKGROUND_RECORDS = 1_024;
+/** Bounds the memory, the log and the work of each step. `epoxy verify` prints all differences. */
+const KNOWN_MAX = 100;
+const FIRST_KEY = stateName("value", "");
+
+export function createVerifier(ctx: Context): Verifier {
+  let known: readonly Difference[] = [];
+  let keysFrom = FIRST_KEY;
+  let idempotencyFrom = "";
+  /** Whether every member has taken part in every page of this pass. */
+  let isPassComplete = true;
+  let completedAtMs: number | null = null;
+
+  const memberIds = (): ReplicaId[] => membersOf(ctx)?.members.map(({ id }) => id) ?? [];
+  const peers = (): ReplicaId[] => memberIds().filter((id) => id !== ctx.identity.replica?.self);
+  const hasAll = ({ members }: Compared): boolean => members.filter(({ unverified }) => unverified === null).length === memberIds().length;
+
+  /** A difference is forgotten only if all members agree, since an absent one may be the only one that has the record. */
+  function remember(compared: Compared, isCompared: (name: string) => boolean): void {
+    const isSame = (a: Difference) => (b: Difference) => a.replica === b.replica && a.name === b.name;
+    const isGone = (old: Difference): boolean =>
+      hasAll(compared) && isCompared(old.name) && !compared.changing.includes(old.name) && !compared.differences.some(isSame(old));
+    const kept = known.filter((old) => memberIds().includes(old.replica) && !isGone(old));
+    const added = compared.differences.filter((found) => !kept.some(isSame(found))).slice(0, KNOWN_MAX - kept.length);
+    for (const { replica, name, kind } of added)
+      about(ctx.log, { peer: replica }).error(
+        { record: name, difference: kind },
+        `a record ${kind === "corrupt" ? "is corrupt" : "differs between datacenters"}: run epoxy verify`,
+      );
+    known = [...kept, ...added];
+  }
+
+  async function verify(others: readonly ReplicaId[], from: string, limit: number): Promise<ComparedPage> {
+    const page = await comparePage(ctx, others, from, limit);
+    remember(page, (name) => name >= from && (page.next === null || name < page.next));
+    ctx.meter.count("epoxy_verified_records_total", {}, page.count);
+    return page;
+  }
+
+  return {
+    verifyPage: ({ from, skip = [] }) =>
+      verify(
+        peers().filter((id) => !skip.includes(id)),
+        from,
+        PAGE.limit,
+      ),
+    async step() {
+      if (currentLink(ctx) === null || ctx.identity.removed || ctx.votingGuard.unverifiedStorage !== null) return;
+      const reachable = peers().filter((id) => !suspected(ctx, id));
+      const own = await ctx.store.integrity.inspect({ ...PAGE, from: idempotencyFrom, before: FIRST_KEY, limit: BACKGROUND_RECORDS });
+      idempotencyFrom = own.next ?? "";
+      const names = [...new Set([...known, ...own.records.slice(0, KNOWN_MAX)].map(({ name }) => name))];
+      if (names.length > 0) remember(await compareNames(ctx, reachable, names), (name) => names.includes(name));
+
+      const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
+      isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
+      keysFrom = page.next ?? FIRST_KEY;
+      if (page.next !== null) return;
+      await checkTotals(ctx);
+      if (isPassComplete) completedAtMs = ctx.clock.wallMs();
+    },
+    report: () => ({ differences: known.filter(({ replica }) => memberIds().includes(replica)), completedAtMs }),
+  };
+}

@@ -1,0 +1,31 @@
+/** The schemas of the comparison of stored records. */
+import { type Static, Type } from "typebox";
+import { DIFFERENCE_KINDS } from "../../../protocol/comparison.ts";
+import { Cursor, JsonBytes, open, orNull } from "./primitives.ts";
+
+const RecordDifference = open("RecordDifference", {
+  replica: Type.Integer({ description: "The id of the datacenter that differs from most others." }),
+  problem: Type.String({ description: DIFFERENCE_KINDS.join(", ") }),
+  record: Type.String({ description: "key, members, lease, idempotency or bucket" }),
+  name: JsonBytes,
+});
+const VerifiedDatacenter = open("VerifiedDatacenter", {
+  id: Type.Integer(),
+  name: Type.String(),
+  hasLostRecords: Type.Boolean({ description: "Whether it has proof of a loss, and so serves no clients." }),
+  unverified: orNull(Type.String(), { description: "Why this page was not compared there." }),
+});
+
+export const VerifyResponse = open("VerifyResponse", {
+  differences: Type.Array(RecordDifference),
+  datacenters: Type.Array(VerifiedDatacenter),
+  records: Type.Integer({ description: "The number of records in this page." }),
+  changing: Type.Integer({ description: "How many of them were written too often to be compared." }),
+  total: orNull(Type.Integer(), { description: "About how many records all pages have. Only the first page tells." }),
+  cursor: Cursor,
+});
+export type VerifyResponse = Static<typeof VerifyResponse>;
+
+export const AcceptLossResponse = open("AcceptLossResponse", {
+  status: Type.String({ description: "accepted, notNeeded, or inProgress: repeat the request." }),
+});
