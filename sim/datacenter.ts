@@ -155,6 +155,7 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     build: "sim",
     processName: `${role} ${name}`,
     loops: role === "server" ? "all" : "sync",
+    verifyIntervalMs: world.verifyIntervalMs,
     onFatal: (error) => violate(world, "assert", error.message),
   });
   const process: Process = { name, datacenter, role, replica, store, clock: ports.clock, alive: true, pausedUntilMs: 0, kill: die };
@@ -249,6 +250,9 @@ function createLog(world: World, name: string): Logger {
       // Detect programming errors, whether they are logged as an Error or as text.
       if (/^(Type|Range|Reference)Error\b/.test(String(value))) violate(world, "crash", `${name}: ${value.stack ?? value}`);
     }
+    // No simulated fault damages a record, so every alarm is a false one.
+    if (level === "error" && /has lost records|run epoxy verify/.test(message))
+      violate(world, "assert", `${name}: ${message} ${short(fields)}`);
     if (level !== "debug") world.trace.line([], () => `${name} ${level}: ${message} ${short(fields)}`);
   };
   return { debug: say("debug"), info: say("info"), warn: say("warn"), error: say("error") };

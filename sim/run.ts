@@ -101,7 +101,7 @@ const READERS = 6;
 export async function runSeed(options: RunOptions): Promise<RunResult> {
   const { seed } = options;
   const keepsLines = options.keepsLines ?? false;
-  const world = createWorld(`${seed}`, { keepsLines });
+  const world = createWorld(`${seed}`, { keepsLines, verifyIntervalMs: 3_000 });
   const { schedule, rng, trace } = world;
   const replicas = options.replicas ?? rng.pick([3, 3, 4, 5, 5, 7]);
   const plan = drawPlan(rng, { ...options, replicas });

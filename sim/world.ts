@@ -28,6 +28,8 @@ export type World = {
   readonly formats: { newest: number };
   /** The probability that a new process stands in for an older build (sim/datacenter.ts). */
   olderShare: number;
+  /** The interval of the background comparison in new servers. At 0 it is off. */
+  verifyIntervalMs: number;
   /** The skipped hours: time that passed on all clocks while no events ran. */
   passedMs: number;
   /** The virtual time at which hours last passed. */
@@ -36,10 +38,10 @@ export type World = {
   violation: Violation | null;
 };
 
-type WorldOptions = { readonly keepsLines?: boolean; readonly limits?: Partial<Limits> };
+type WorldOptions = { readonly keepsLines?: boolean; readonly limits?: Partial<Limits>; readonly verifyIntervalMs?: number };
 
 /** Creates an empty world. `keepsLines`: the trace is kept as text. */
-export function createWorld(seed: string, { keepsLines = false, limits }: WorldOptions = {}): World {
+export function createWorld(seed: string, { keepsLines = false, limits, verifyIntervalMs = 0 }: WorldOptions = {}): World {
   const schedule = createSchedule();
   return {
     schedule,
@@ -49,6 +51,7 @@ export function createWorld(seed: string, { keepsLines = false, limits }: WorldO
     limits: createLimits(limits),
     formats: { ...defaultFormats },
     olderShare: 0,
+    verifyIntervalMs,
     passedMs: 0,
     hoursPassedAtMs: Number.NEGATIVE_INFINITY,
     violation: null,

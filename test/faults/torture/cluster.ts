@@ -103,6 +103,8 @@ export async function startTortureCluster(datacenters: number, options: Options 
   writeFileSync(buildsFile, "");
   process.env["EPOXY_TEST_BUILDS"] = buildsFile;
   if (options.audited) process.env["EPOXY_AUDIT_LOG"] = join(failpoints, AUDIT_FILE);
+  // The servers compare their records throughout, and logs.ts fails a run on any alarm.
+  process.env["EPOXY_VERIFY_INTERVAL_MS"] = "2000";
   const preloads = [
     new URL("failpoints/hook.mjs", import.meta.url),
     new URL("failpoints/clock.mjs", import.meta.url),
@@ -232,7 +234,7 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
       await links.close();
       await stores.stop();
       // The next cluster's build must not inherit these.
-      for (const name of ["LD_PRELOAD", "NODE_OPTIONS", "EPOXY_AUDIT_LOG"]) delete process.env[name];
+      for (const name of ["LD_PRELOAD", "NODE_OPTIONS", "EPOXY_AUDIT_LOG", "EPOXY_VERIFY_INTERVAL_MS"]) delete process.env[name];
       rmSync(failpoints, { recursive: true, force: true });
       if (process.env["EPOXY_TEST_KEEP"] === undefined) rmSync(local.folder, { recursive: true, force: true });
       else console.log(`kept ${local.folder}`);

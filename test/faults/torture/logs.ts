@@ -7,7 +7,10 @@ const never: readonly (readonly [string, RegExp])[] = [
   ["the peer secret", new RegExp(peerSecret)],
   // As load.ts makes them, `dc-1.0#7`: as text, as bytes in JSON, and in base64.
   ["a value", /(?:dc-\d+\.\d+|again-\d+)#\d+|"0":100,"1":99,"2":45,|\[100,99,45,|"ZGMt/],
-  ["a difference", /[^"\n]{0,200}(?:is decided otherwise here|hold different data|is not what it has|differs from its source)[^"\n]*/],
+  [
+    "a difference",
+    /[^"\n]{0,200}(?:is decided otherwise here|hold different data|is not what it has|differs from its source|a record differs|has lost records)[^"\n]*/,
+  ],
 ];
 
 /** Uses logs rather than metrics, because metrics are lost with their process. */

@@ -16,7 +16,7 @@ const HANGS_MS = 900_000;
 type Options = { readonly keepsLines?: boolean /** Drawn from the seed unless given. */; readonly servers?: number | undefined };
 
 export async function runStackSeed(seed: number, count: Tally["count"], { keepsLines = false, servers }: Options = {}): Promise<World> {
-  const world = createWorld(`stack ${seed}`, { keepsLines });
+  const world = createWorld(`stack ${seed}`, { keepsLines, verifyIntervalMs: 10_000 });
   const rng = world.rng.fork("plan");
   const isLarge = rng.chance(0.1);
   const changes = rng.chance(0.25) ? rng.between(1, 2) : 0;
