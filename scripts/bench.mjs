@@ -4,7 +4,7 @@ import { handOver } from "./run-after-setup.mjs";
 import { root } from "./setup/run.mjs";
 import { setup } from "./setup.mjs";
 
-const withPostgres = ["stores", "capacity", "ageing", "outage", "snapshot"];
+const withPostgres = ["stores", "capacity", "ageing", "outage", "snapshot", "verify"];
 const names = [
   "overload",
   "leases",
