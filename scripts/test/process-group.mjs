@@ -1,6 +1,7 @@
 // Runs each program in its own process group, so that all processes it leaves running can be ended.
 import { spawn } from "node:child_process";
-import { constants } from "node:os";
+import { writeFileSync } from "node:fs";
+import { constants, setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { root } from "../setup/run.mjs";
 
@@ -19,15 +20,18 @@ let endingSinceMs = null;
  * Runs a program to its end, and then ends all processes that it left running.
  *
  * @param {readonly [string, ...string[]]} words
+ * @param {{ output?: number | "inherit", env?: NodeJS.ProcessEnv, isBackground?: boolean }} options `output` is a file descriptor
  * @returns {Promise<boolean>} whether it succeeded
  */
-export function runGroup([program, ...args]) {
+export function runGroup([program, ...args], { output = "inherit", env = process.env, isBackground = false } = {}) {
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { cwd: root, detached: true, stdio: ["ignore", "inherit", "inherit"] });
+    if (endingSinceMs !== null) return;
+    const child = spawn(program, args, { cwd: root, env, detached: true, stdio: ["ignore", output, output] });
     child.once("error", reject);
     const { pid } = child;
     if (pid === undefined) return;
     groups.add(pid);
+    if (isBackground) lowerPriority(pid);
     child.once("exit", (code) => {
       // After a signal, `endGroups` ends the groups, so that the processes of this one still get their time. The promise stays pending.
       if (endingSinceMs !== null) return;
@@ -36,6 +40,22 @@ export function runGroup([program, ...args]) {
       resolve(code === 0);
     });
   });
+}
+
+/**
+ * Leaves a process and its future children only the CPU time that no other process wants. With autogrouping, Linux divides the CPU among
+ * sessions before it looks at their processes, so the session needs the nice value too (sched(7)).
+ *
+ * @param {number} pid of a session leader
+ */
+function lowerPriority(pid) {
+  const nice = constants.priority.PRIORITY_LOW;
+  try {
+    setPriority(pid, nice);
+    writeFileSync(`/proc/${pid}/autogroup`, `${nice}`);
+  } catch {
+    // The system has no autogroups, or the process has already ended.
+  }
 }
 
 /** Makes the signals that end this process end every group first: in order, or at once after a second signal. */

@@ -1,10 +1,9 @@
 // A reporter for `node --test` that writes one `Report` as JSON.
-import { resolve } from "node:path";
 
 /**
  * @typedef {{ name: string, reason: string }} Skip a test or a suite that was skipped, or is marked as unfinished
- * @typedef {{ file: string, ms: number }} Duration
- * @typedef {{ passed: number, failed: number, skips: Skip[], durations: Duration[] }} Report
+ * @typedef {{ name: string, ms: number }} Duration
+ * @typedef {{ passed: number, failed: number, skips: Skip[], cases: Duration[] }} Report
  */
 
 /** Node 20 reports the tests that `--test-name-pattern` leaves out as skipped. */
@@ -14,7 +13,7 @@ const notSelected = "test name does not match pattern";
 // biome-ignore lint/style/noDefaultExport: Node takes a reporter from the default export
 export default async function* reporter(events) {
   /** @type {Report} */
-  const report = { passed: 0, failed: 0, skips: [], durations: [] };
+  const report = { passed: 0, failed: 0, skips: [], cases: [] };
   let hasFailure = false;
   for await (const { type, data } of events) {
     if (type === "test:pass" || type === "test:fail") {
@@ -22,8 +21,7 @@ export default async function* reporter(events) {
       if (reason !== false && reason !== notSelected)
         report.skips.push({ name: data.name, reason: reason === true ? "no reason" : reason });
       hasFailure ||= type === "test:fail";
-    } else if (type === "test:complete" && resolve(data.name) === data.file) {
-      report.durations.push({ file: data.file, ms: data.details.duration_ms });
+      if (reason === false && data.details.type !== "suite") report.cases.push({ name: data.name, ms: data.details.duration_ms });
     } else if (type === "test:diagnostic" && data.file === undefined) {
       const [total, count] = data.message.split(" ");
       if (total === "pass") report.passed = Number(count);

@@ -1,4 +1,5 @@
 // The last lines of a test run, and its verdict.
+import { nameOf } from "./plan.mjs";
 
 /** The only reasons for which a test may be skipped in CI, by their first words. */
 const skipsAllowedInCi = [
@@ -14,7 +15,7 @@ const skipsAllowedInCi = [
 const slowestMax = 10;
 
 /**
- * @param {readonly import("./reporter.mjs").Report[]} reports
+ * @param {readonly import("./test-process.mjs").Result[]} reports
  * @param {NodeJS.ProcessEnv} env
  * @returns {{ lines: string[], counts: import("../counts.mjs").Counts, isPassed: boolean }}
  */
@@ -25,19 +26,24 @@ export function summarize(reports, env) {
   const refused = isCi ? unexpected : [];
   const passed = reports.reduce((sum, report) => sum + report.passed, 0);
   const failed = reports.reduce((sum, report) => sum + report.failed, refused.length);
-  const durations = reports.flatMap((report) => report.durations).sort((a, b) => b.ms - a.ms);
+  const processes = reports.filter(({ files }) => files.length > 0).map(({ files, ms }) => ({ name: nameOf(files), ms }));
+  const cases = reports.flatMap((report) => report.cases);
+  const failedFiles = reports.flatMap((report) => (report.failed > 0 ? report.files : []));
 
-  const lines = [];
-  if (durations.length > 1) {
-    lines.push("The slowest files:");
-    for (const { file, ms } of durations.slice(0, slowestMax)) lines.push(`${(ms / 1_000).toFixed(1).padStart(8)} s  ${file}`);
-  }
+  const lines = processes.length > 1 ? ["The slowest cases:", ...slowest(cases), "The slowest files:", ...slowest(processes)] : [];
   for (const reason of new Set(skips.map((skip) => skip.reason)))
     lines.push(`Skipped (${skips.filter((skip) => skip.reason === reason).length}): ${reason}`);
   for (const { name, reason } of refused) lines.push(`✖ ${name}: ${reason}`);
   if (refused.length > 0)
     lines.push("CI is set, so a skip fails unless scripts/test/summary.mjs lists its reason. Run: npm run setup -- --test-tools");
+  if (failedFiles.length > 0) lines.push(`To repeat the processes that failed: npm test -- ${failedFiles.join(" ")}`);
   lines.push(`${passed} passed, ${failed} failed, ${skips.length - refused.length} skipped`);
   // A run in which no test passed proves nothing.
   return { lines, counts: { tests: passed, skipped: skips.length }, isPassed: failed === 0 && passed > 0 };
+}
+
+/** @param {readonly import("./reporter.mjs").Duration[]} durations */
+function slowest(durations) {
+  const sorted = durations.toSorted((a, b) => b.ms - a.ms);
+  return sorted.slice(0, slowestMax).map(({ name, ms }) => `${(ms / 1_000).toFixed(1).padStart(8)} s  ${name}`);
 }

@@ -1,26 +1,28 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { planStages, selectFiles, selectShard } from "../../scripts/test/plan.mjs";
+import { runGroup } from "../../scripts/test/process-group.mjs";
 import { summarize } from "../../scripts/test/summary.mjs";
 
-const stage = new URL("../../scripts/test/stage.mjs", import.meta.url).href;
+const runner = new URL("../../scripts/test/test-process.mjs", import.meta.url).href;
 
-/** Runs files with these tests, and returns the report. */
-function run(t, sources, pattern = undefined) {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-runner-"));
+/** Runs files with these tests, and returns the result and the output. `omitted` names cases of the first file. */
+function run(t, sources, { omitted = [], ...others } = {}) {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), "epoxy-runner-")));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const files = sources.map((_, i) => join(folder, `${i}.test.mjs`));
   for (const [i, file] of files.entries()) writeFileSync(file, `import { after, describe, test } from "node:test";\n${sources[i]}\n`);
-  const program = `import { runStage } from "${stage}";
-    console.error(JSON.stringify(await runStage({ processes: [${JSON.stringify(files)}], concurrency: 1 }, ${JSON.stringify(pattern)})));`;
+  const options = { position: "1/1", omitted: { [files[0]]: omitted }, ...others };
+  const program = `import { createWorkFolder, runTestProcess } from "${runner}";
+    const options = { ...${JSON.stringify(options)}, folder: createWorkFolder() };
+    console.error(JSON.stringify(await runTestProcess(${JSON.stringify(files)}, options)));`;
   // With the outer runner's variable, the inner one would report to its parent.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
-  const { stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { env, encoding: "utf8" });
-  return JSON.parse(stderr.trim().split("\n").at(-1));
+  const { stdout, stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", program], { env, encoding: "utf8" });
+  return { ...JSON.parse(stderr.trim().split("\n").at(-1)), stdout };
 }
 
 describe("the totals", () => {
@@ -34,11 +36,12 @@ describe("the totals", () => {
   });
 
   test("leave out the tests that do not match the pattern", (t) => {
-    const report = run(t, [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`], "T29");
+    const report = run(t, [`test("T29", () => {}); test("T30", () => { throw new Error("boom"); });`], { pattern: "T29" });
     assert.deepEqual(summarize([report], { CI: "true" }).lines, ["1 passed, 0 failed, 0 skipped"]);
   });
 
   for (const [name, source] of Object.entries({
+    "a file that does not compile": "const = 1;",
     "a file that throws at the start": `throw new Error("boom");`,
     "a file that exits in a test": `test("a", () => process.exit(3));`,
     "a suite's hook that throws": `describe("d", () => { after(() => { throw new Error("boom"); }); test("a", () => {}); });`,
@@ -75,11 +78,32 @@ describe("the summary", () => {
 
   test("lists the ten slowest files, the slowest first", (t) => {
     const report = run(t, [`test("a", () => {});`, `test("b", () => {});`]);
-    const quicker = { ...report, durations: Array.from({ length: 12 }, (_, i) => ({ file: `quick-${i}`, ms: i / 1_000 })) };
-    const { lines } = summarize([quicker, report], {});
-    assert.match(lines[1], /\d s .*0\.test\.mjs and 1 more in its process$/);
+    const quicker = Array.from({ length: 12 }, (_, i) => ({ ...report, files: [`quick-${i}`], ms: i / 1_000 }));
+    const { lines } = summarize([...quicker, report], {});
+    assert.match(lines.at(-11), /\d s .*0\.test\.mjs and 1 more in its process$/);
     assert.match(lines.at(-2), /quick-3$/);
   });
+});
+
+describe("a process", () => {
+  test("reports a failure with its source line, and with the command that repeats it", (t) => {
+    const report = run(t, [`test("a", () => {});`, `\n\ntest("b", () => { throw new Error(import.meta.filename); });`]);
+    assert.ok(report.stdout.includes(`Error: ${report.files[1]}\n`), report.stdout);
+    assert.match(report.stdout, /1\.test\.mjs:4:.*^FAIL 1\/1 /ms);
+    assert.equal(summarize([report], {}).lines[0], `To repeat the processes that failed: npm test -- ${report.files.join(" ")}`);
+  });
+
+  test("omits a slow case only from its own file, and does not count it as skipped", (t) => {
+    const sources = [`describe("d", () => { test("a", () => {}); test("ab", () => {}); });`, `test("a", () => {});`];
+    const { cases, skips } = run(t, sources, { omitted: ["a"] });
+    assert.deepEqual([cases.map(({ name }) => name), skips], [["ab", "a"], []]);
+  });
+});
+
+// A shell, because Node would take long to start at this priority while other tests run.
+test("a background process has the lowest priority", { skip: process.platform !== "linux" && "needs Linux" }, async () => {
+  const script = 'for _ in $(seq 90); do [ "$(nice)" = 19 ] && exit; sleep 1; done; exit 1';
+  assert.equal(await runGroup(["sh", "-c", script], { isBackground: true }), true);
 });
 
 test("no test draws a seed of its own: they come from test/support", () => {
@@ -90,45 +114,4 @@ test("no test draws a seed of its own: they come from test/support", () => {
     files.filter((file) => unseeded.test(readFileSync(new URL(file, folder), "utf8"))),
     [],
   );
-});
-
-describe("the plan", () => {
-  const quick = ["cli/cluster-commands.test.ts", "new-folder/a.test.ts", "protocol/deps.test.ts", "tidy.test.ts"];
-  const slow = ["cluster/kill.test.ts", "limits/limits.test.ts", "protocol/fuzz.slow.test.ts"];
-  const all = [...quick, ...slow];
-
-  test("gives every file to exactly one of the two commands", () => {
-    assert.deepEqual(selectFiles(all, { slow: false }), quick);
-    assert.deepEqual(selectFiles(all, { slow: true }), slow);
-  });
-
-  test("selects a folder by its name, and otherwise the files with the text in their path", () => {
-    const select = (wanted, slow = false) => selectFiles(all, { slow, wanted });
-    assert.deepEqual(select("unit"), quick);
-    assert.deepEqual(select("cluster"), ["cluster/kill.test.ts"]);
-    assert.deepEqual(select("test/protocol/deps.test.ts"), ["protocol/deps.test.ts"]);
-    assert.deepEqual(select("protocol"), ["protocol/deps.test.ts", "protocol/fuzz.slow.test.ts"]);
-    assert.deepEqual(select("protocol", true), ["protocol/fuzz.slow.test.ts"]);
-    assert.deepEqual(select("nothing"), []);
-  });
-
-  test("gives every file to exactly one shard, and refuses a shard that does not exist", () => {
-    for (const count of [1, 2, 4, 9]) {
-      const shards = Array.from({ length: count }, (_, i) => selectShard(all, `${i + 1}/${count}`));
-      assert.deepEqual(shards.flat().sort(), all.toSorted());
-      assert.ok(shards.every(({ length }) => length <= Math.ceil(all.length / count)));
-    }
-    for (const shard of ["0/4", "5/4", "1/0", "2", "1/2/3", ""]) assert.equal(selectShard(all, shard), null);
-  });
-
-  test("runs every file once: quick ones share processes, and those with clusters run alone at the end", () => {
-    const files = [...all, "server/peer-versions.test.ts", ...Array.from({ length: 17 }, (_, i) => `server/${i}.test.ts`)];
-    const stages = planStages(files);
-    assert.deepEqual(stages.flatMap(({ processes }) => processes.flat()).sort(), [...files].sort());
-    assert.deepEqual(
-      stages.map(({ processes }) => processes.map(({ length }) => length)),
-      [[1, 1, 1, 1, 1, 9, 8], [1], [1, 1]],
-    );
-    assert.deepEqual(stages.at(-1), { processes: [["cluster/kill.test.ts"], ["limits/limits.test.ts"]], concurrency: 1 });
-  });
 });

@@ -1,0 +1,105 @@
+// Runs `node --test` on the files of one process, and reads its report.
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, realpathSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { messageOf, root } from "../setup/run.mjs";
+import { isBundled, nameOf, pathOf } from "./plan.mjs";
+import { runGroup } from "./process-group.mjs";
+
+/**
+ * @typedef {import("./reporter.mjs").Report} Report
+ * @typedef {Report & { files: readonly string[], ms: number }} Result
+ *
+ * @typedef {object} RunOptions
+ * @property {string} folder from `createWorkFolder`
+ * @property {string | undefined} pattern only tests whose name matches it run
+ * @property {import("./plan.mjs").Cases} omitted
+ *
+ * @typedef {RunOptions & import("./scheduler.mjs").Placement} Options
+ */
+
+const reporter = new URL("reporter.mjs", import.meta.url).href;
+
+/** Only against a test that hangs, for example because of an open handle. It fails, and the next ones still run. */
+const timeoutMs = 30 * 60_000 * Math.ceil(Number(process.env["EPOXY_TEST_TIMEOUT_SCALE"]) || 1);
+/** On a busy machine, a background process may get no CPU time until all other stages have ended. */
+const backgroundTimeoutMs = 4 * timeoutMs;
+
+/** @type {Report} */
+const crashed = { passed: 0, failed: 1, skips: [], cases: [] };
+
+/** A folder for the bundles, the reports and the compile cache of a run. It is deleted when this process exits. */
+export function createWorkFolder() {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), "epoxy-test-")));
+  process.once("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
+  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  return folder;
+}
+
+/**
+ * Prints the output of the tests between a line that starts with RUN, and one that starts with PASS or FAIL.
+ *
+ * @param {readonly string[]} files
+ * @param {Options} options
+ * @returns {Promise<Result>}
+ */
+export async function runTestProcess(files, options) {
+  console.log(`RUN  ${options.position} ${nameOf(files)}`);
+  const startMs = performance.now();
+  const own = mkdtempSync(join(options.folder, "process-"));
+  const report = await reportOf(files, own, options).catch((error) => {
+    console.log(messageOf(error));
+    return crashed;
+  });
+  rmSync(own, { recursive: true });
+  const ms = performance.now() - startMs;
+  console.log(`${report.failed === 0 ? "PASS" : "FAIL"} ${options.position} ${nameOf(files)} (${(ms / 1_000).toFixed(1)} s)`);
+  return { ...report, files, ms };
+}
+
+/**
+ * @param {readonly string[]} files
+ * @param {string} own an empty folder in the work folder
+ * @param {Options} options
+ * @returns {Promise<Report>}
+ */
+async function reportOf(files, own, { folder, pattern, omitted, isAlone, isBackground }) {
+  const results = join(own, "results.json");
+  const log = join(own, "output.log");
+  const args = ["--test", `--test-timeout=${isBackground ? backgroundTimeoutMs : timeoutMs}`];
+  // The spec reporter of Node 20 prints a line for each test that does not match.
+  args.push(...(pattern === undefined ? ["--test-reporter=spec"] : ["--test-reporter=dot", `--test-name-pattern=${pattern}`]));
+  args.push("--test-reporter-destination=stdout", `--test-reporter=${reporter}`, `--test-reporter-destination=${results}`);
+  args.push(...(await entryOf(files, own, omitted)));
+
+  // From Node 22 on, the servers and commands that the tests start share their compiled code.
+  const env = { NODE_COMPILE_CACHE: join(folder, "compile-cache"), ...process.env };
+  // Concurrent processes print when they have ended, so that their lines do not interleave.
+  const output = isAlone ? "inherit" : openSync(log, "a");
+  const succeeded = await runGroup([process.execPath, ...args], { output, env, isBackground });
+  if (output !== "inherit") {
+    closeSync(output);
+    process.stdout.write(readFileSync(log));
+  }
+
+  const text = existsSync(results) ? readFileSync(results, "utf8") : "";
+  /** @type {Report} */
+  const report = text === "" ? crashed : JSON.parse(text);
+  return { ...report, failed: Math.max(report.failed, succeeded ? 0 : 1) };
+}
+
+/**
+ * The arguments with which Node loads the files.
+ *
+ * @param {readonly string[]} files
+ * @param {string} folder
+ * @param {import("./plan.mjs").Cases} omitted
+ */
+async function entryOf(files, folder, omitted) {
+  if (!files.every(isBundled)) return ["--import=tsx", ...files.map(pathOf)];
+  // Loaded here, because the set-up installs esbuild after this module has loaded.
+  const { bundleTests } = await import("./bundle.mjs");
+  const bundle = join(folder, `${basename(files[0] ?? "", ".ts")}.mjs`);
+  await bundleTests(files, bundle, omitted);
+  return ["--enable-source-maps", bundle];
+}
