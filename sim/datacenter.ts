@@ -250,9 +250,9 @@ function createLog(world: World, name: string): Logger {
       // Detect programming errors, whether they are logged as an Error or as text.
       if (/^(Type|Range|Reference)Error\b/.test(String(value))) violate(world, "crash", `${name}: ${value.stack ?? value}`);
     }
-    // No simulated fault damages a record, so every alarm is a false one.
-    if (level === "error" && /has lost records|run epoxy verify/.test(message))
-      violate(world, "assert", `${name}: ${message} ${short(fields)}`);
+    // No simulated fault damages a store, so these alarms are false.
+    const isAlarm = message.includes("has lost records") || (message.includes("run epoxy verify") && !world.hasDefectiveSnapshot);
+    if (level === "error" && isAlarm) violate(world, "assert", `${name}: ${message} ${short(fields)}`);
     if (level !== "debug") world.trace.line([], () => `${name} ${level}: ${message} ${short(fields)}`);
   };
   return { debug: say("debug"), info: say("info"), warn: say("warn"), error: say("error") };

@@ -158,6 +158,7 @@ export function createNetwork(deps: NetworkDeps): Network {
     const places = reply.writes.flatMap(({ kind }, i) => (kind === "value" || !omitsDigest ? [i] : []));
     if (places.length === 0 || !corruptionRng.chance(snapshotLoss)) return reply;
     corrupted.add(learner);
+    world.hasDefectiveSnapshot ||= omitsDigest;
     const gone = corruptionRng.pick(places);
     world.coverage.count("snapshot", omitsDigest ? "record lost without a digest" : "record lost");
     world.trace.line([], () => `datacenter ${learner.number} is not given ${short(reply.writes[gone])}`);

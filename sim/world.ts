@@ -30,6 +30,8 @@ export type World = {
   olderShare: number;
   /** The interval of the background comparison in new servers. At 0 it is off. */
   verifyIntervalMs: number;
+  /** Whether a learner has got a snapshot that lacks a key and has no digest. Its data then really differs, until it resyncs. */
+  hasDefectiveSnapshot: boolean;
   /** The skipped hours: time that passed on all clocks while no events ran. */
   passedMs: number;
   /** The virtual time at which hours last passed. */
@@ -51,6 +53,7 @@ export function createWorld(seed: string, { keepsLines = false, limits, verifyIn
     limits: createLimits(limits),
     formats: { ...defaultFormats },
     olderShare: 0,
+    hasDefectiveSnapshot: false,
     verifyIntervalMs,
     passedMs: 0,
     hoursPassedAtMs: Number.NEGATIVE_INFINITY,

@@ -1,10 +1,11 @@
 /** Stores the proof of a loss, so that all processes of the replica obey it, also after a restart (INTEGRITY steps 4 and 5a). */
+
+import { isVoter } from "../../protocol/chain.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { stateName } from "../../protocol/state-names.ts";
 import type { LossRecord } from "../../protocol/types.ts";
 import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
-import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { singleFlight } from "../core/single-flight.ts";
 import { CorruptRecord, type RecordRef } from "../ports.ts";
 import { inspectAt, otherVoters } from "./inspect.ts";
@@ -91,7 +92,9 @@ function merge(known: LossRecord | null, proof: LossRecord): LossRecord {
 function checkMembersKey({ store }: Context): Promise<boolean> {
   return store.transact((tx) => {
     const replica = tx.get("replica", "");
-    return replica === null || isReceivingSnapshot(replica) || tx.get("value", MEMBERS_KEY) !== null;
+    // A learner's snapshot may just be defective, which the digest at the end of the epoch corrects (RECONFIGURE 10b).
+    const votes = replica !== null && isVoter(tx.get("chain", "")?.links ?? [], replica.epoch, replica.self);
+    return !votes || tx.get("value", MEMBERS_KEY) !== null;
   });
 }
 

@@ -13,7 +13,6 @@ import {
   leaseReplies,
   leaseRequest,
   listedRequest,
-  previousExample,
   purgeReplies,
   purgeRequest,
   recordExamples,
@@ -56,6 +55,14 @@ const recordsOf = <K extends RecordKind>(kind: K): Example[] =>
     decode: (bytes) => decodeRecord(kind, bytes, defaultFormats),
   }));
 
+/** Since format 3 of the cluster. */
+const previousExample = {
+  ...changeExample,
+  previous: [
+    { value: null, version: 4 },
+    { value: Uint8Array.of(0, 255), version: 200 },
+  ],
+};
 const requests: PeerRequest[] = Object.values(requestExamples);
 const replies: PeerReply[] = Object.values(replyExamples);
 const examples: Example[] = [

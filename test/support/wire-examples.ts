@@ -395,11 +395,3 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
 };
 
 export const changeExample = change;
-/** Since format 3 of the cluster. */
-export const previousExample: Change = {
-  ...change,
-  previous: [
-    { value: null, version: 4 },
-    { value: bytes(0, 255), version: 200 },
-  ],
-};
