@@ -135,8 +135,9 @@ describe("a replica with a corrupt record", () => {
   test("an unrepairable record is refused and reported, the replica does not vote, and the others go on", async () => {
     await corrupt("m:slots");
     assert.equal(await codeOf(cluster.propose(3, set("key9", "never"))), "notReady");
-    const [problem = ""] = cluster.replica(3).report().problems;
-    assert.match(problem, /damaged record.*epoxy members rejoin/);
+    await until("it has found an intact majority", () =>
+      /damaged record.*epoxy members rejoin/.test(cluster.replica(3).report().problems[0]),
+    );
     const recover = { kind: "readIndex", epoch: 1, footprints: [] } as never;
     const header = cluster.replica(1).header(3 as never);
     const { replies } = await cluster.replica(3).handle({ header, requests: [recover] });

@@ -1,7 +1,9 @@
 /** Reads that log nothing: PROPOSAL 58 to 61a. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Context } from "../../proposals/core/context.ts";
+import { createVotingGuard } from "../../proposals/core/voting-guard.ts";
 import { createLocalReader } from "../../proposals/read/local.ts";
 import { createOptimisticCache } from "../../proposals/read/optimistic-cache.ts";
 import { createReader } from "../../proposals/read/read.ts";
@@ -34,7 +36,13 @@ test("61a: a value from another datacenter is evicted once the key is here", asy
   const own: KeyState = { value: bytes("v"), version: 1 };
   const known = { replica: { self: 1, epoch: 1 }, chain: [{ epoch: 1, voters: [1] }] };
   const store = { read: async (kind: string) => [kind === "value" ? own : known.replica] };
-  const ctx = { identity: known, store, clock: virtualClock, limits: defaultLimits } as unknown as Context;
+  const ctx = {
+    identity: known,
+    store,
+    votingGuard: createVotingGuard(known, "Redis"),
+    clock: virtualClock,
+    limits: defaultLimits,
+  } as unknown as Context;
   const optimisticCache = createOptimisticCache({ limits: defaultLimits });
   const reader = createReader(ctx, { optimisticCache, readInTurn: createLocalReader(ctx) } as never);
   optimisticCache.add("a" as Key, own);

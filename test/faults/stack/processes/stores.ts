@@ -1,9 +1,11 @@
 /** Checks and empties the stores of a campaign's cluster. */
+import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { redisUrl } from "../../../../cli/dev/layout.ts";
 import { asEpoxyUser } from "../../../../cli/dev/redis-files.ts";
 import { inspectRedis } from "../../../../proposals/store/redis/inspect.ts";
+import { runCli } from "../../../cli/api-stub.ts";
 import { untilStoresAgree } from "../../../support/store-totals.ts";
 import { eventually, hangTimeoutMs } from "../../../support/wait.ts";
 import type { TortureCluster } from "../../torture/cluster.ts";
@@ -14,10 +16,12 @@ export function storeUrl(cluster: TortureCluster, datacenter: number): string {
   return cluster.stores.databaseOf(datacenter)?.url ?? asEpoxyUser(redisUrl(cluster.place(datacenter)));
 }
 
-/** @throws Error if the digests differ, or if the totals that a PostgreSQL store keeps differ from its rows */
+/** @throws Error if the digests or the records differ, or if the totals that a PostgreSQL store keeps differ from its rows */
 export async function checkStores(cluster: TortureCluster, { count }: Pick<Stack, "count">): Promise<void> {
   await untilStoresAgree(cluster.datacenters.map((datacenter) => storeUrl(cluster, datacenter)));
   count("stores: digests and totals agree");
+  const { code, stdout, stderr } = await runCli(["verify", "--api", cluster.api(cluster.datacenters[0]).url]);
+  assert.equal(code, 0, `epoxy verify: ${stdout}${stderr}`);
 }
 
 /** All processes of these datacenters must be down. Resolves when their stores are up and empty. */
