@@ -4,6 +4,7 @@ import { clientHedging } from "./client-hedging.ts";
 import { consul } from "./consul.ts";
 import { finishedWrites } from "./finished-writes.ts";
 import { hedging } from "./hedging.ts";
+import { integrity } from "./integrity.ts";
 import { keys } from "./keys.ts";
 import { knownPitfalls } from "./known-pitfalls.ts";
 import { leases } from "./leases.ts";
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...boundedReads,
   ...shortCommits,
   ...leases,
+  ...integrity,
   ...keys,
   ...tombstones,
   ...undelete,

@@ -1,4 +1,5 @@
 /** Data stored by earlier builds opens intact. `make.ts` has made a folder for the build that began each format. */
+
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,6 +9,7 @@ import { isDeepStrictEqual } from "node:util";
 import { brotliDecompressSync } from "node:zlib";
 import type { Footprint, ReplicaId } from "../../protocol/types.ts";
 import { restore } from "../../server/backup/restore.ts";
+import { differences } from "../proposals/damage-suite.ts";
 import type { MemoryCluster } from "../support/memory-cluster.ts";
 import { until } from "../support/wait.ts";
 import { type Database, DELETED, FORGOTTEN, keysOf, look, ONCE, openDatacenters, type SimDatacenter, type Stored } from "./datacenters.ts";
@@ -72,6 +74,7 @@ function testBuild(name: string, startDatabase: () => Promise<Database>): void {
     await cluster.replica(1).changeVoters([1, 2, 3, 4] as ReplicaId[], { timeoutMs: 15_000 });
     assert.equal((await four.client.get("text"))?.value, "new");
     await until("all hold the same", async () => new Set(await Promise.all(datacenters.map(({ store }) => store.digest()))).size === 1);
+    assert.deepEqual(await differences(cluster.replica(1)), []);
     const { format } = cluster.replica(1).report();
     if (one.store.database === "Redis") await movesNames(cluster, one);
     await listsLiveKeys(one);

@@ -1,0 +1,33 @@
+import { type Mutant, mutant } from "./mutant.ts";
+
+/** spec/INTEGRITY.md: each mutant omits one of its rules. */
+export const integrity: readonly Mutant[] = [
+  mutant(
+    "a lease that only this voter lacks counts as ended",
+    "proposals/leases/expiry.ts",
+    "await cluster.endedElsewhere(absent, instance)",
+    "absent",
+    "proposals/lost-records: LEASES 11b",
+  ),
+  mutant(
+    "a comparison has no barrier between its rounds",
+    "proposals/integrity/inspect.ts",
+    "await awaitExecuted(ctx, after);",
+    "",
+    "proposals/lost-records: one that stays behind are unverified",
+  ),
+  mutant(
+    "a restarted server ignores the mark of a loss",
+    "proposals/replica.ts",
+    "await parts.lossMark.load();",
+    "",
+    "proposals/lost-records: the mark is stored in a full store",
+  ),
+  mutant(
+    "any loss ends voting",
+    "proposals/core/voting-guard.ts",
+    "guard.loss?.suspendsVoting === true",
+    "guard.loss !== null",
+    "proposals/lost-records: give an intact voter its quorum",
+  ),
+];
