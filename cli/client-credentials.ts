@@ -3,7 +3,7 @@ import type { ClientOptions, Credential } from "../epoxy-client/src/client.ts";
 import { whyUnreadable } from "../input/unreadable.ts";
 import { certificatesIn, keyFor, pemText } from "../server/access/pem.ts";
 import { readSettingsFile } from "../server/settings/read-file.ts";
-import { parseTokenLine, secretLinesOf } from "../server/settings/secret-lines.ts";
+import { lacksToken, parseTokenLine, secretLinesOf } from "../server/settings/secret-lines.ts";
 import { createSecretVariables } from "../server/settings/secret-variables.ts";
 import { variable } from "../server/settings/sources.ts";
 import { UsageError } from "./exit.ts";
@@ -52,20 +52,28 @@ export function tokenOf({ tokenFile }: CredentialOptions): string | null {
   const { env } = io();
   if (tokenFile === undefined && variable(env, "EPOXY_TOKEN_FILE") === null)
     return env["EPOXY_TOKEN"] === undefined ? null : parseTokenLine(env["EPOXY_TOKEN"]).token.trim();
-  if (tokenFile === undefined) return parseTokenLine(secretOf("EPOXY_TOKEN", "all") ?? "").token.trim();
+  if (tokenFile === undefined) return firstToken(secretsOf("EPOXY_TOKEN", "all"));
   try {
-    return parseTokenLine(secretLinesOf(readSettingsFile(tokenFile))[0] ?? "").token.trim();
+    return firstToken(secretLinesOf(readSettingsFile(tokenFile)));
   } catch (error) {
     throw new UsageError(`the token file ${tokenFile} cannot be read: ${whyUnreadable(error)}`);
   }
 }
 
+function firstToken(lines: readonly string[]): string {
+  return parseTokenLine(lines.find((line) => !lacksToken(line)) ?? "").token.trim();
+}
+
 /** The secret in the variable `name`, or in the file that `name` with `_FILE` points to. @throws UsageError */
-export function secretOf(name: string, lines: "one" | "all" = "one"): string | null {
+export function secretOf(name: string): string | null {
+  return secretsOf(name, "one")[0] ?? null;
+}
+
+function secretsOf(name: string, lines: "one" | "all"): string[] {
   const problems: string[] = [];
-  const [given] = [createSecretVariables(io().env, readSettingsFile, problems)[lines](name)].flat();
+  const given = [createSecretVariables(io().env, readSettingsFile, problems)[lines](name) ?? []].flat();
   if (problems.length > 0) throw new UsageError(problems.join("; "));
-  return given?.value ?? null;
+  return given.map(({ value }) => value);
 }
 
 /** @throws UsageError that names the flag or variable, and what is wrong with its file */

@@ -5,7 +5,7 @@ import { PEER_SECRET_BYTES_MIN, PEER_SECRETS_MAX } from "../access/peer-signatur
 import { Secret } from "../access/secret.ts";
 import { type ApiToken, isWellFormedToken, SCOPES, TOKEN_CHARACTERS_MAX, TOKEN_CHARACTERS_MIN } from "../access/tokens.ts";
 import type { ConfigFile, ReadFile } from "./config-file.ts";
-import { commentsOf, parseTokenLine, withoutComments } from "./secret-lines.ts";
+import { commentsOf, lacksToken, parseTokenLine, withoutComments } from "./secret-lines.ts";
 import type { SecretVariables } from "./secret-variables.ts";
 import { type Environment, FROM_FILE, variable } from "./sources.ts";
 import { passphraseVariable } from "./tls.ts";
@@ -113,7 +113,11 @@ function apiTokens({ environment, file, secrets }: Input, { problems, warnings }
       source,
     }));
   });
-  const all = [...named, ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE }))];
+  const given = [...named, ...(file.tokens ?? []).map((entry) => ({ ...entry, source: FROM_FILE }))];
+  const all = given.filter(({ token }) => !lacksToken(token));
+  const ignored = new Set(given.filter(({ token }) => lacksToken(token)).map(({ source }) => source));
+  // A server without any token would accept every request.
+  for (const source of ignored) (all.length === 0 ? problems : warnings).push(missingTokenMessage(source));
   const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;
@@ -129,4 +133,12 @@ function apiTokens({ environment, file, secrets }: Input, { problems, warnings }
     values: resolveAttributes(values, { problems, warnings }),
     source: [...new Set(all.map(({ source }) => source))].join(", ") || undefined,
   };
+}
+
+/** It does not quote the line, in which a token may follow the attribute. */
+function missingTokenMessage(source: string): string {
+  const [what, remedy] = source.endsWith("_FILE")
+    ? ["a line", "write the token first, and its attributes after it on the same line"]
+    : ["a token", "replace it with the token itself"];
+  return `${what} in ${source} begins with name= or idempotencyNamespace=, so it grants nothing, and no token gets that name or namespace: ${remedy}`;
 }

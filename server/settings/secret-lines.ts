@@ -28,6 +28,11 @@ export function withoutComments(lines: readonly string[]): string[] {
   return secrets;
 }
 
+/** Whether an attribute stands where the token belongs, as after a line break or an unset variable. Anyone could guess such a token. */
+export function lacksToken(line: string): boolean {
+  return /^[\s"']*(name|idempotencyNamespace)=/i.test(line);
+}
+
 type TokenLine = { readonly token: string; readonly name?: string; readonly idempotencyNamespace?: string };
 
 /** Parses `TOKEN name=NAME idempotencyNamespace=NAMESPACE`. Any other line is returned whole, and its spaces make it an invalid token. */

@@ -39,9 +39,42 @@ test("the token file of SECURITY.md works for servers and commands, and attribut
   );
   assert.deepEqual(warnings, []);
   assert.equal(tokenOf({ tokenFile: join(configFolder(t, {}, { text }).folder, "text") }), "a-secret-of-the-pipeline");
+});
+
+test("an attribute without its token grants nothing, and gets a warning that does not quote it", (t) => {
+  for (const text of [
+    `${A}\n name=deploy-pipeline\n`,
+    `${A}\r name=deploy-pipeline`,
+    `${A}\nname=ci`,
+    `${A} name=a\nidempotencyNamespace=billing`,
+    ` name=deploy-pipeline idempotencyNamespace=billing\n${A}`,
+    `"Name=deploy-pipeline"\n${A}`,
+    `name=b ${B}\n${A}`,
+  ]) {
+    const { tokens, warnings } = load([text]);
+    assert.deepEqual(
+      tokens.map((each) => [each.token.reveal(), each.idempotencyNamespace]),
+      [[A, undefined]],
+      text,
+    );
+    assert.match(warnings.join(), /a line in EPOXY_WRITE_TOKEN_FILE begins with name=.*grants nothing/);
+    assert.doesNotMatch(warnings.join(), /secret-/);
+    assert.equal(tokenOf({ tokenFile: join(configFolder(t, {}, { text }).folder, "text") }), A);
+  }
+  assert.equal(load([A], [{ scope: "admin", token: " name=deploy-pipeline" }]).tokens.length, 1);
+});
+
+test("settings whose only token is an attribute are refused, at the start and at a reload", async (t) => {
+  const line = " name=deploy-pipeline\n";
+  assert.throws(() => load([line]), /grants nothing/);
+  assert.throws(() => loadSettings({ flags: {}, environment: { EPOXY_ADMIN_TOKEN: line } }), /grants nothing/);
+  const volume = followVolume(t, { EPOXY_ADMIN_TOKEN_FILE: A });
+  assert.deepEqual(await volume.reload({ EPOXY_ADMIN_TOKEN_FILE: `${A}\n${line}` }), []);
+  assert.match(volume.logged(), /grants nothing/);
+  assert.match((await volume.reload({ EPOXY_ADMIN_TOKEN_FILE: line })).join(), /grants nothing/);
   assert.deepEqual(
-    load(["# name=a", `name=${A}`]).tokens.map(({ token, name }) => [token.reveal(), name]),
-    [[`name=${A}`, undefined]],
+    volume.live.tokens.now().map(({ token }) => token.reveal()),
+    [A],
   );
 });
 
