@@ -1,4 +1,4 @@
-# Writes a backup into the folder $1, and then deletes all but the newest $2 backups of the same cluster there.
+# Writes a backup into the folder $1, and then deletes all but the newest $2 scheduled backups of the same cluster there.
 # A stale backup goes into $1/stale, which keeps only the newest, and the exit code is then 1. The caller sets the deadline.
 set -eu
 case ${2:-0} in 0* | *[!0-9]*)
@@ -8,8 +8,10 @@ esac
 mkdir -p "$1"
 cd "$1"
 
+# Only the names that this script gives sort by time. Any other file is an operator's, and is neither counted nor deleted.
+scheduled='epoxy-[0-9][0-9][0-9][0-9][0-9][0-9][0-9][0-9]T[0-9][0-9][0-9][0-9][0-9][0-9]Z.backup'
 # A run that was killed leaves its partial backup. A recent one may belong to a run that is still in progress.
-find . -maxdepth 1 -name 'epoxy-*.part' -mmin +720 -exec rm -rf {} +
+find . -maxdepth 1 -name "$scheduled*.part" -mmin +720 -exec rm -rf {} +
 name="epoxy-$(date -u +%Y%m%dT%H%M%SZ).backup"
 part="$PWD/$name.$(od -An -N4 -tx1 /dev/urandom | tr -d ' ').part"
 trap 'rm -rf "$part"' EXIT
@@ -28,7 +30,7 @@ cluster=$(cluster_of "$part/$name")
 # and the backups of its predecessor may be the only copy of the data.
 rotate() {
   mv "$part/$name" .
-  for file in epoxy-*.backup; do
+  for file in $scheduled; do
     if [ "$(cluster_of "$file")" = "$cluster" ]; then
       echo "$file"
     else
