@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, readdirSync, renameSync, utimesSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, readdirSync, renameSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -64,8 +64,20 @@ test("the scheduled backup", async (t) => {
     assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
   });
 
-  await t.test("keeps the newest backups", async () => {
-    assert.deepEqual([await run(healthy, 2), files().length, files()[0]], [0, 2, old[2]]);
+  await t.test("keeps the newest backups, and neither counts, deletes nor restores manual ones", async () => {
+    const manual = ["epoxy-0.3.0.backup", "epoxy-before-upgrade.backup", "epoxy-20050101T000000Z-copy.backup", "epoxy-download.part"];
+    for (const name of manual) {
+      copyFileSync(at(old[0]), at(name));
+      utimesSync(at(name), 0, 0);
+    }
+    assert.equal(restoreAsInGuide().stdout, `restore ${old[2]}\n`);
+    assert.equal(await run(healthy, 2), 0);
+    assert.deepEqual(
+      manual.filter((name) => !files().includes(name)),
+      [],
+    );
+    for (const name of manual) rmSync(at(name));
+    assert.deepEqual([files().length, files()[0]], [2, old[2]]);
     renameSync(at(files()[1]), at(nameOf(2004)));
   });
 
