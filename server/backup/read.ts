@@ -81,6 +81,7 @@ export function createReader(name: string): { take(chunk: Uint8Array): readonly 
     number++;
     if (end !== null) throw corrupt(name, `something follows its end, in line ${number}`);
     if (number === 1) refuseCompressed(name, line);
+    if (number === 1) refuseConverted(name, line);
     const parsed = parse(name, line, number);
     if ("end" in parsed && number > 1) {
       end = (parsed as End).end;
@@ -127,6 +128,19 @@ function refuseCompressed(name: string, line: string): void {
   if (program === undefined) return;
   const file = /^[\w./-]+$/.test(name) ? name : "FILE";
   throw new EpoxyError("badRequest", `${name} is compressed. Decompress it: ${program} -dc ${file} | epoxy restore - --store URL`);
+}
+
+/** What git, editors and PowerShell make of a backup's first line, and the command that undoes it. */
+const conversions = [
+  [/^\ufffd\ufffd\0?\{\0/, "it is in UTF-16", "iconv -f UTF-16 -t UTF-8 FILE | tr -d '\\r'"],
+  [/^\ufeff/, "it begins with a byte-order mark", "tail -c +4 FILE | tr -d '\\r'"],
+  [/\r$/, "its line ends are CRLF", "tr -d '\\r' < FILE"],
+] as const;
+
+function refuseConverted(name: string, line: string): void {
+  const [, cause, command] = conversions.find(([pattern]) => pattern.test(line)) ?? [];
+  if (cause === undefined || !line.slice(0, HEAD_BYTES_MAX).replaceAll("\0", "").includes('"epoxyBackup"')) return;
+  throw corrupt(name, `${cause}, because a program has converted it as text. Convert it back: ${command} > repaired.backup`);
 }
 
 function entryOf(file: string, { key, value, version, lease }: EntryLine, number: number): BackupEntry {

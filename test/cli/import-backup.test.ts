@@ -1,5 +1,6 @@
 /** `epoxy import BACKUP --only PREFIX`. */
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -74,4 +75,21 @@ test("a backup that is corrupt outside of the prefix is refused, and a stale one
     assert.equal(code, exitCode, stderr);
   }
   assert.deepEqual(await stored(), {});
+});
+
+test("a backup that was converted as text is refused with the cause, and with a command that repairs it", async (t) => {
+  const { run, save, root } = await importStage(t);
+  const whole = backupOf(3, [["a/k", "é\r\n"]]);
+  const crlf = whole.replaceAll("\n", "\r\n");
+  for (const [FILE, cause] of [
+    [crlf, /line ends are CRLF/],
+    [`\ufeff${crlf}`, /byte-order mark/],
+    [Buffer.from(`\ufeff${crlf}`, "utf16le"), /is in UTF-16/],
+  ]) {
+    save({ FILE });
+    const { code, stderr } = await run("import ./FILE --only a/");
+    assert.match(stderr, cause);
+    execSync(/Convert it back: (.*)/.exec(stderr)[1], { cwd: root });
+    assert.deepEqual([code, readFileSync(`${root}/repaired.backup`, "utf8")], [2, whole]);
+  }
 });
