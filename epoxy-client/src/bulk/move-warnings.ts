@@ -24,7 +24,7 @@ export function warningsOf({ from, isCopy }: Move, { source, outcome, destinatio
 }
 
 /** A prefix that ends with punctuation, such as `user:`, is taken to end with its separator. */
-function splitsName(prefix: Uint8Array, key: Uint8Array): boolean {
+export function splitsName(prefix: Uint8Array, key: Uint8Array): boolean {
   return /[a-z\d\x80-\xff]/i.test(String.fromCharCode(prefix.at(-1) ?? slash)) && (key[prefix.length] ?? slash) !== slash;
 }
 
