@@ -25,6 +25,7 @@ import {
   withPrefix,
 } from "./entry-formats.ts";
 import { EtcdPages } from "./etcd-pages.ts";
+import { ExportFrames } from "./export-frames.ts";
 import { InputError } from "./input-error.ts";
 import { quantity } from "./quantity.ts";
 
@@ -34,7 +35,7 @@ export type DecodeOptions = {
   readonly limits: EntryLimits;
   /** Default: the format that the fields identify. */
   readonly format?: EntryFormat | undefined;
-  /** Accepts etcd responses that are truncated or have no values. */
+  /** Accepts exports that are truncated, and etcd responses without values. */
   readonly allowIncomplete?: boolean | undefined;
   /** It is put before every key. */
   readonly prefix?: EntryBytes | undefined;
@@ -52,8 +53,12 @@ const SLOT_OR_QUEUE_ENTRY = /.\/\.lock\/(slot\/\d{3}|queue\/\d{8})$/s;
 /** The first line of the output of `base64` or `openssl base64`. */
 const WRAPPED_BASE64 = /^(.{76}|.{64})\r?\n/;
 
+export const STALE_EXPORT =
+  "The export is marked as stale, and may lack acknowledged writes of any age. Export it again with --read linearizable.";
+
 /** Call `decode` with each value of one file, and then `finish`. No entry may be written before `finish` has returned. */
 export class EntryDecoder {
+  readonly frames = new ExportFrames();
   readonly #options: DecodeOptions;
   #format: EntryFormat | undefined;
   readonly #counts = { leased: 0, markers: 0, slots: 0, locks: 0, flags: 0, namespaced: 0, folders: 0, omitted: 0, withoutValues: 0 };
@@ -89,6 +94,9 @@ export class EntryDecoder {
     const { leased, markers, slots, locks, flags, namespaced, folders, omitted } = this.#counts;
     const { missing, continued } = this.#pages;
     const withoutValues = this.#counts.withoutValues + (this.#bare.hasValue ? 0 : this.#bare.keys);
+    const { damage, isComplete, isStale } = this.frames;
+    if (damage !== null && !this.#options.allowIncomplete)
+      throw new InputError(`it is incomplete: ${damage}. Export it again, or give --allow-incomplete to import this part`);
     if (missing > 0 && !this.#options.allowIncomplete)
       throw new InputError(
         `it is truncated: etcd reports ${quantity(missing, "more key")}. Export without etcdctl's --limit, or give --allow-incomplete to import this part`,
@@ -98,7 +106,7 @@ export class EntryDecoder {
         `${quantity(withoutValues, "key has", "keys have")} no value, as with etcdctl's --keys-only. Export without it, or give --allow-incomplete to write empty values`,
       );
     const { samples, isPossible, isLikely, isInArray, isBeyondLines, isWrapped } = this.#base64;
-    const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && isPossible && samples > 0;
+    const mayBeBase64 = this.#format === "epoxy" && this.#options.format === undefined && !isComplete && isPossible && samples > 0;
     const choices = "--format consul (values are base64), --format etcd (keys and values are) or --format epoxy (both are text)";
     // JSON lines are what `epoxy export` writes, so they are never refused for their values. Wrapped base64 may be meant as text.
     if (mayBeBase64 && !isWrapped && (isInArray || (isBeyondLines && isLikely)))
@@ -132,6 +140,8 @@ export class EntryDecoder {
         `${quantity(folders, "folder entry becomes a key", "folder entries become keys")} with an empty value: Epoxy has no folders.`,
       ],
       [this.#hasRevisions, "etcd's revisions and versions are not kept: Epoxy counts its own version for each key."],
+      [damage !== null, `The export is incomplete: ${damage}.`],
+      [isStale, STALE_EXPORT],
       [missing, `The export is truncated: etcd reports ${quantity(missing, "more key")}.`],
       [
         continued,
@@ -148,6 +158,7 @@ export class EntryDecoder {
 
   #element(json: unknown): Entry[] {
     if (!isObject(json)) throw new InputError('it must be an object, such as {"key":"a","value":"1"}');
+    if (this.frames.take(json)) return [];
     if (isObject(json["header"]) || "kvs" in json) return this.#response(json);
     const format = this.#options.format ?? this.#settle(formatOf(json));
     if (format === "consul") return [this.#consul(fromConsul(json))];

@@ -118,7 +118,7 @@ function isLarger(bytes: EntryBytes, max: number): boolean {
   return (typeof bytes !== "string" || bytes.length * 3 > max) && sizeOf(bytes) > max;
 }
 
-function sizeOf(bytes: EntryBytes): number {
+export function sizeOf(bytes: EntryBytes): number {
   if (typeof bytes === "string") return new TextEncoder().encode(bytes).length;
   const { base64 } = bytes;
   return (base64.length / 4) * 3 - (base64.endsWith("==") ? 2 : Number(base64.endsWith("=")));

@@ -239,6 +239,7 @@ function registerStreamCommands(program: Command): void {
     .action(async (...all) => (await import("./watch.ts")).watch(...all));
   withClientOptions(program.command("export [prefix]"))
     .description("write the keys with this prefix as lines of JSON")
+    .option("--verifiable", "add a header and a trailer, by which an import detects a truncated or stale file")
     .option("--snapshot", "read all keys at one position, for watch --after; up to 512 MiB, and linearizable unless --read is local")
     .addOption(
       new Option("--read <mode>", "use only this mode (default: linearizable, or local with a warning)").choices(["linearizable", "local"]),
@@ -264,6 +265,14 @@ function registerStreamCommands(program: Command): void {
         "allowIncomplete",
       ]),
     )
+    .option("--max-deletes <n>", "change nothing, and exit with 3, if --prune would delete more keys than this")
+    .addOption(
+      new Option("--strict-source", "change nothing, and exit with 3, if the source may be incomplete, stale or the wrong one").conflicts(
+        "allowIncomplete",
+      ),
+    )
+    .option("--tracked-only", "import only the files of a folder that git tracks")
+    .option("--split", "use several transactions if one would replace too much to be undone")
     .addOption(
       new Option("--only <prefix>", "verify a backup, and import its keys with this prefix")
         .argParser(onePrefix)
@@ -271,10 +280,10 @@ function registerStreamCommands(program: Command): void {
     )
     .option("--base64", "the prefixes are given in base64")
     .addOption(new Option("--format <format>", "the file's format (default: recognized by its fields)").choices(entryFormats))
-    .option("--allow-incomplete", "accept etcd output that is truncated or has no values")
+    .option("--allow-incomplete", "accept an export that is truncated, or etcd output without values")
     .addHelpText(
       "after",
-      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
+      "\nAfter a failure, run the command again.\n\nExamples:\n  epoxy import config/ --prefix app/ --overwrite --prune --dry-run\n  epoxy import config/ --prefix app/ --overwrite --prune --max-deletes 10 --strict-source\n  epoxy import epoxy.backup --only app/\n  epoxy import all.jsonl\n  epoxy import users.jsonl.gz --if-absent\n  epoxy import all.jsonl --prefix staging/\n  consul kv export app/ | epoxy import -\n  etcdctl get /app/ --prefix -w json | epoxy import -",
     )
     .action(async (...all) => (await import("./import.ts")).importKeys(...all));
 }

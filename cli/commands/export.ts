@@ -1,5 +1,6 @@
 import { exportPrefix, exportSnapshot } from "../../epoxy-client/src/bulk/export.ts";
 import type { ListOptions } from "../../epoxy-client/src/client.ts";
+import { exportHeader, exportTrailer } from "../../input/export-frames.ts";
 import { quantity } from "../../input/quantity.ts";
 import { keyOf, withClient } from "../context.ts";
 import { exit } from "../exit.ts";
@@ -7,7 +8,7 @@ import { io } from "../io.ts";
 import { drained, note, write } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
-type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean; readonly snapshot?: boolean };
+type Options = Pick<ListOptions, "read"> & { readonly base64?: boolean; readonly snapshot?: boolean; readonly verifiable?: boolean };
 
 export const exportKeys = withClient<Options>(async ({ client, options, json: asJson }, [text]) => {
   const progress = createProgressLine(!io().stdout.isTTY);
@@ -23,6 +24,7 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
     written = keys;
     progress.say(quantity(keys, "key"));
   };
+  if (options.verifiable) write(exportHeader);
   const run = options.snapshot === true ? exportSnapshot : exportPrefix;
   const { stale, warnings, position } = await run(client, { prefix, read: options.read, onPage })
     .finally(progress.done)
@@ -31,7 +33,8 @@ export const exportKeys = withClient<Options>(async ({ client, options, json: as
       throw error;
     });
   write(held);
-  // Standard output has only keys, so that every release can import it.
+  if (options.verifiable) write(exportTrailer(written, stale !== null || options.read === "local"));
+  // A plain export has only keys, so that every release can import it.
   if (position === undefined) note(quantity(written, "key"));
   else note(asJson ? JSON.stringify({ keys: written, position }) : `${quantity(written, "key")} at position ${position}`);
   for (const warning of warnings) note(warning);

@@ -4,43 +4,39 @@ import { stat } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createImportReader } from "../../epoxy-client/src/bulk/import-reads.ts";
 import type { Client, WireBytes } from "../../epoxy-client/src/client.ts";
-import { fromWire, toShortWire, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { fromWire, toShortWire } from "../../epoxy-client/src/core/bytes.ts";
 import { NothingHappened } from "../../epoxy-client/src/core/errors.ts";
-import { EntryDecoder } from "../../input/entries.ts";
-import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
+import type { Entry } from "../../input/entry-formats.ts";
 import { adviceAfter, type ImportCounts, nameOf, writeEntries } from "../../input/import-writes.ts";
-import { InputError } from "../../input/input-error.ts";
-import { NotJsonAtAll } from "../../input/json.ts";
-import { jsonValuesOf } from "../../input/json-values.ts";
 import { quantity } from "../../input/quantity.ts";
 import { RepeatedKeys, repeatedKeysWarning } from "../../input/repeated-keys.ts";
-import { uncompressed } from "../../input/uncompressed.ts";
-import { whyUnreadable } from "../../input/unreadable.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
-import { type Context, keyOf, refuseGarbled, withClient } from "../context.ts";
+import { type Context, integer, keyOf, refuseGarbled, withClient } from "../context.ts";
 import { CommandError, type ExitCode, exit, UsageError } from "../exit.ts";
 import { applyPlan, type Batch, batchesOf } from "../import/apply.ts";
 import { readBackup } from "../import/backup.ts";
+import { type ExportOptions, entriesOf, readExport } from "../import/export-file.ts";
 import { readFolder } from "../import/folder.ts";
-import { binaryName, createKeySet, type KeySet, leaveOutLocks, type Name } from "../import/key-set.ts";
+import { binaryName, type KeySet, leaveOutLocks, type Name } from "../import/key-set.ts";
 import { type Action, planImport, type Step } from "../import/plan.ts";
 import { keepOverwritten } from "../import/previous.ts";
+import { noteProblems, strictRefusal } from "../import/problems.ts";
 import { noteDifferent, printPlan } from "../import/report.ts";
+import { deletesOf, deletesRefusal, noteUndelete, warnOfLostValues, warnOfMassDelete } from "../import/undo.ts";
+import { optionAsPrefix, wrongNames } from "../import/wrong-names.ts";
 import { openSource, type Source } from "../input-file.ts";
 import { json, line, note } from "../output.ts";
 import { createProgressLine } from "../wait-line.ts";
 
-type Options = {
+type Options = ExportOptions & {
   readonly ifAbsent?: boolean;
   readonly overwrite?: boolean;
   readonly strict?: boolean;
-  readonly format?: EntryFormat;
-  readonly allowIncomplete?: boolean;
-  readonly prefix?: string;
   readonly only?: string;
-  readonly prune?: boolean;
   readonly dryRun?: boolean;
-  readonly base64?: boolean;
+  readonly maxDeletes?: string;
+  readonly split?: boolean;
+  readonly trackedOnly?: boolean;
 };
 
 /** The maximum number of batches in flight. More would only queue in the datacenter, and delay its other clients. */
@@ -48,41 +44,46 @@ const REQUESTS_MAX = 4;
 /** How long an import that has begun keeps retrying until a datacenter accepts its requests. */
 const RETRY_TIMEOUT_MS = 60_000;
 const BACKOFF_MS = 500;
-const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
 const TOO_MANY_REPEATS =
   "The file is too large to find every key that it repeats. With --if-absent, such a key may have got its first value instead of its last.";
-const MAY_BE_TRUNCATED =
-  "--prune cannot tell whether a pipe has delivered all entries, unless they are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
-const UNTERMINATED =
-  "its last line has no newline, as after an export that failed, so --prune could delete the keys that are missing. Export it again, or add the newline if it is complete";
-const CLOSING_BRACE = 0x7d;
 
 const encoding = { toShortWire: (bytes: WireBytes): WireBytes => toShortWire(fromWire(bytes)) };
 
 export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
-  const { options } = context;
+  const { client, options } = context;
   // An unset shell variable must not send the keys to their names in the file, where they would overwrite others.
   if (options.prefix === "") throw new UsageError("--prefix is empty: give at least one character, or leave the option out");
+  if (options.prefix === "--strict-source") throw new UsageError("--prefix lacks its value: give it before --strict-source");
   if (options.only === "") throw new UsageError("--only is empty: give at least one character. For a whole backup, use epoxy restore");
   refuseGarbled([options.prefix ?? "", options.only ?? ""]);
   const [prefix, only] = [binaryName(keyOf(options.prefix ?? "", options)), binaryName(keyOf(options.only ?? "", options))];
   if (options.prune && !(options.overwrite && prefix.endsWith("/")))
     throw new UsageError("--prune deletes keys, so it needs --overwrite and a --prefix that ends with /");
+  if (Number.isFinite(deletesMaxOf(options)) && !options.prune)
+    throw new UsageError("--max-deletes needs --prune, without which no key is deleted");
   if (file !== "-" && (await stat(file).catch(() => null))?.isDirectory()) {
     if (only !== "" || options.format !== undefined || options.allowIncomplete)
       throw new UsageError(`${file} is a folder, but --only, --format and --allow-incomplete are for a file`);
-    return importDifference(context, readFolder(file, prefix), prefix);
+    return importDifference(context, readFolder(file, prefix, options.trackedOnly), prefix);
   }
   if (file.endsWith("/")) throw new CommandError(`${file} cannot be read: no such folder`);
+  if (options.trackedOnly) throw new UsageError(`${file} is not a folder, but --tracked-only is for a folder`);
   const source = await openSource(file);
   try {
-    if (only !== "") return await importDifference(context, await readBackup(source, only, prefix), prefix + only);
-    if (options.prune || options.dryRun) return await importDifference(context, await readExport(source, options), prefix, !options.prune);
+    if (only !== "") return await importDifference(context, await readBackup(client, source, only, prefix), prefix + only);
+    const isStreamed = !options.prune && !options.split;
+    if (!isStreamed || options.dryRun) return await importDifference(context, await readExport(source, options), prefix, isStreamed);
     return await importStream(context, source);
   } finally {
     await source.close();
   }
 });
+
+function deletesMaxOf({ maxDeletes }: Options): number {
+  return maxDeletes === undefined
+    ? Number.POSITIVE_INFINITY
+    : integer("--max-deletes", maxDeletes, { min: 0, max: Number.MAX_SAFE_INTEGER });
+}
 
 function keepsExisting({ ifAbsent, overwrite, prefix, only }: Options): boolean {
   return ifAbsent ?? ((prefix !== undefined || only !== undefined) && overwrite !== true);
@@ -95,20 +96,37 @@ async function importDifference(context: Context<Options>, source: KeySet, prefi
   const overwrite = !keepsExisting(options);
   if (!isStreamed) leaveOutLocks(source);
   for (const warning of source.warnings) note(warning);
+  const found = [...optionAsPrefix(options.prefix), ...source.problems];
+  noteProblems(found);
   const plan = await planImport(client, source, { prefix, overwrite, prune, dryRun, ignoresLocks: isStreamed });
+  const misnamed = isStreamed ? [] : await wrongNames(client, plan, source, { prefix, prune });
+  noteProblems(misnamed);
+  const problems = [...found, ...misnamed];
+  const refusal = strictRefusal(problems, options) ?? deletesRefusal(plan, deletesMaxOf(options));
+  if (!dryRun) refuse(refusal);
   const has = (action: Action): boolean => plan.some((step) => step.action === action);
-  const batches = batchesOf(plan);
+  const batches = batchesOf(plan, options.split);
   if (batches.length > 1 && !isStreamed) note(`The changes need ${batches.length} transactions, so readers can see a part of them.`);
   if (isStreamed && overwrite && has("same")) note("An import of a file without --prune also rewrites the keys that do not differ.");
+  if (!isStreamed) warnOfLostValues(batches);
+  const isMassDelete = warnOfMassDelete(plan, prefix);
+  const startMs = Date.now();
   if (!dryRun) {
     await keepOverwritten(context, plan);
     await writePlan(client, plan, batches, options.json === true);
   }
-  await printPlan(plan, source, batches.length <= 1 && !isStreamed, options);
+  await printPlan(plan, { leased: source.leased.size, atomic: batches.length <= 1 && !isStreamed, problems }, options);
+  // A dry run fails as the import would, but shows the difference first.
+  refuse(refusal);
+  if (isMassDelete && !dryRun) await noteUndelete(context, plan, prefix, startMs);
   const isEmpty = source.values.size + source.leased.size === 0;
   if (isEmpty) note(`The source has no keys${options.only === undefined ? "" : " with the prefix of --only"}.`);
   const isUnmet = has("skip") || (strict && has("keep")) || (isEmpty && (strict || options.only !== undefined));
   return isUnmet ? exit.conditionNotMet : exit.done;
+}
+
+function refuse(reason: string | null): void {
+  if (reason !== null) throw new CommandError(reason, exit.conditionNotMet);
 }
 
 async function writePlan(client: Client, plan: readonly Step[], batches: readonly Batch[], isJson: boolean): Promise<void> {
@@ -122,24 +140,10 @@ async function writePlan(client: Client, plan: readonly Step[], batches: readonl
     }).finally(progress.done);
   } catch (error) {
     if (applied > 0) note(`${applied} of ${quantity(total, "change is", "changes are")} confirmed. ${adviceAfter(error)}`);
+    const deleted = applied - (total - deletesOf(plan).length);
+    if (deleted > 0) note(`They include ${quantity(deleted, "delete")}, which epoxy list --deleted shows and epoxy undelete undoes.`);
     throw error;
   }
-}
-
-async function readExport(source: Source, options: Options): Promise<KeySet> {
-  const keys = createKeySet();
-  let repeated = 0;
-  for await (const entries of entriesOf(source, options, keys.warnings))
-    for (const { key, value, isLeased } of entries) {
-      const name = binaryName(key);
-      const isRepeated = keys.values.has(name);
-      // As in a streamed import, an entry that is left out supersedes no other.
-      if (isLeased && isRepeated) continue;
-      repeated += Number(isRepeated);
-      keys.set(name, toWire(value), isLeased);
-    }
-  if (repeated > 0) keys.warnings.push(repeatedKeysWarning(repeated));
-  return keys;
 }
 
 /** Reads an export twice, to check it and to write it, so that its size is unlimited. */
@@ -147,6 +151,7 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
   const progress = createProgressLine(!isJson);
   const ifAbsent = keepsExisting(options);
   const warnings: string[] = [];
+  const problems = optionAsPrefix(options.prefix);
   const repeats = new RepeatedKeys();
   let counts: ImportCounts = { written: 0, kept: 0, different: { count: 0, keys: [] } };
   let [total, leased, repeated] = [0, 0, 0];
@@ -160,14 +165,17 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
       // The last value counts. Without a condition, it simply overwrites the others.
       return !isLeased && !(isSuperseded && ifAbsent);
     };
-    for await (const entries of entriesOf(source, options, [])) yield entries.filter(isWritten);
+    for await (const entries of entriesOf(source, options, { warnings: [], problems: [] })) yield entries.filter(isWritten);
   }
   try {
-    for await (const entries of entriesOf(source, options, warnings)) {
+    for await (const entries of entriesOf(source, options, { warnings, problems })) {
       for (const [at, { key, isLeased }] of entries.entries()) if (!isLeased) repeats.add(nameOf(key, encoding), total + at);
       total += entries.length;
       progress.say(`${quantity(total, "key")} checked`);
     }
+    progress.clear();
+    noteProblems(problems);
+    refuse(strictRefusal(problems, options));
     const read = createImportReader(client, { prefix: keyOf(options.prefix ?? "", options), keyCount: total });
     await writeEntries(toWrite(), {
       ...encoding,
@@ -189,7 +197,7 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
   }
   if (repeated > 0) warnings.push(repeatedKeysWarning(repeated));
   if (ifAbsent && !repeats.isComplete) warnings.push(TOO_MANY_REPEATS);
-  if (isJson) json({ ...counts, leased });
+  if (isJson) json({ ...counts, leased, ...(problems.length > 0 && { problems }) });
   else
     line(
       `${quantity(counts.written, "key")} written${counts.kept > 0 ? `, ${quantity(counts.kept, "was there already", "were there already")}` : ""}`,
@@ -199,34 +207,6 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
   for (const warning of warnings) note(warning);
   noteDifferent(counts.different, options);
   return options.strict === true && (counts.different.count > 0 || total === 0) ? exit.conditionNotMet : exit.done;
-}
-
-/** @param warnings receives what cannot be imported, at the end of the file. @throws UsageError, CommandError */
-async function* entriesOf({ name, isPipe, read }: Source, options: Options, warnings: string[]): AsyncGenerator<readonly Entry[]> {
-  const prefix = toWire(keyOf(options.prefix ?? "", options));
-  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
-  let [count, isDelimited] = [0, true];
-  let lastByte: number | undefined;
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of uncompressed(read())) {
-      lastByte = chunk.at(-1) ?? lastByte;
-      yield chunk;
-    }
-  }
-  try {
-    for await (const values of jsonValuesOf(chunks())) {
-      yield values.flatMap((value) => decoder.decode(value));
-      count += values.length;
-      isDelimited &&= count <= 1 && values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
-    }
-    warnings.push(...decoder.finish());
-    // JSON lines have no trailer, so a writer that fails between two lines leaves a valid input.
-    if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
-    if (options.prune && !isDelimited && lastByte === CLOSING_BRACE) throw new InputError(UNTERMINATED);
-  } catch (error) {
-    if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}${error instanceof NotJsonAtAll ? HOW_TO_EXPORT : ""}`);
-    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
-  }
 }
 
 /** @param hasBegun once keys have been written, an import also waits out a datacenter that is unavailable for a while */

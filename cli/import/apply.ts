@@ -14,28 +14,65 @@ import { keyNamed } from "./key-set.ts";
 import type { Step } from "./plan.ts";
 
 type Check = TxnJson["checks"][number];
-/** `bytes`: the size of its commands in JSON. */
-export type Batch = { readonly steps: Step[]; bytes: number };
+/** `bytes`: the size of its commands in JSON. `storedBytes`: the size of the values that they replace or delete. */
+export type Batch = { readonly steps: Step[]; bytes: number; storedBytes: number };
 
 /** The body of a request has at most 4 MiB, including the JSON around the commands. */
 const BATCH_BYTES_MAX = 4 * 2 ** 20 - 1_024;
+/**
+ * A replica records the old values of a change only within `codecBytesMax`. The margin is for the framing, and for other writes that are
+ * executed together with it.
+ */
+const UNDOABLE_BYTES_MAX = fixedLimits.codecBytesMax - 4 * 2 ** 20;
+/** Replicas load the stored values of a transaction at once, which delays other writes. Only atomicity justifies loading more. */
+const SPLIT_STORED_BYTES_MAX = 16 * 2 ** 20;
 
-/** The changes in as few transactions as possible, with the deletes after all writes. */
-export function batchesOf(plan: readonly Step[]): readonly Batch[] {
+/**
+ * The changes in one transaction if they fit, and otherwise in several, with the deletes after all writes.
+ *
+ * @param split gives up atomicity if one transaction could not be undone
+ */
+export function batchesOf(plan: readonly Step[], split = false): readonly Batch[] {
   const writes = plan.filter(({ action }) => action === "create" || action === "update");
+  const changes = [...writes, ...plan.filter(({ action }) => action === "delete")];
+  if (changes.length <= fixedLimits.commandsMax) {
+    const batches = pack(changes, Number.POSITIVE_INFINITY);
+    if (batches.length === 1 && (!split || batches.every(isUndoable))) return batches;
+  }
+  return pack(changes, SPLIT_STORED_BYTES_MAX);
+}
+
+export function isUndoable({ bytes, storedBytes }: Omit<Batch, "steps">): boolean {
+  return bytes + storedBytes <= UNDOABLE_BYTES_MAX;
+}
+
+function pack(changes: readonly Step[], storedBytesMax: number): Batch[] {
   const batches: Batch[] = [];
-  for (const step of [...writes, ...plan.filter(({ action }) => action === "delete")]) {
-    const [last, bytes] = [batches.at(-1), sizeOf(commandOf(step))];
-    if (last !== undefined && last.steps.length < fixedLimits.commandsMax && last.bytes + bytes <= BATCH_BYTES_MAX) {
+  for (const [at, step] of changes.entries()) {
+    const bytes = sizeOf(commandOf(step));
+    // If the batch ends with this step, it must have room to check the next one.
+    const next = changes[at + 1];
+    const reserved = next === undefined ? 0 : sizeOf(checkOf(next));
+    const last = batches.at(-1);
+    if (
+      last !== undefined &&
+      last.steps.length < fixedLimits.commandsMax &&
+      last.bytes + bytes + reserved <= BATCH_BYTES_MAX &&
+      last.storedBytes + step.storedBytes <= storedBytesMax
+    ) {
       last.steps.push(step);
       last.bytes += bytes;
-    } else batches.push({ steps: [step], bytes });
+      last.storedBytes += step.storedBytes;
+    } else batches.push({ steps: [step], bytes, storedBytes: step.storedBytes });
   }
   return batches;
 }
 
 /**
  * Sends each transaction after the previous one has succeeded, so nothing is deleted unless all writes are known to be applied.
+ *
+ * Replicas agree only on the order of conflicting commands. So each transaction also checks the first key that the next one writes, and no
+ * replica executes a delete before the writes, even after a failover or in a second run.
  *
  * @param onProgress called with the number of changes that are applied so far
  * @throws CommandError if a key has changed since it was read, RequestError
@@ -46,11 +83,12 @@ export async function applyPlan(
   batches: readonly Batch[] = batchesOf(plan),
   onProgress?: (applied: number) => void,
 ): Promise<void> {
-  const same = plan.filter(({ action }) => action === "same").slice(0, fixedLimits.commandsMax);
+  const same = equalKeysWithin(plan, batches.length === 1 ? UNDOABLE_BYTES_MAX : SPLIT_STORED_BYTES_MAX);
   let applied = 0;
-  for (const { steps, bytes } of batches) {
-    // Checks of the equal keys prevent write skew between two imports. Those of the others only make a failure name its key.
-    const checks = checksWithin([...same, ...steps], BATCH_BYTES_MAX - bytes);
+  for (const [at, { steps, bytes }] of batches.entries()) {
+    const next = batches[at + 1]?.steps.slice(0, 1) ?? [];
+    // Checks of the equal keys prevent write skew between two imports. Those of its own keys only make a failure name its key.
+    const checks = checksWithin([...next, ...same, ...steps], BATCH_BYTES_MAX - bytes);
     const [result] = (await client.txn({ checks, commands: steps.map(commandOf) })).results;
     if (result?.ok !== true) {
       const key = result?.error === "checkFailed" ? checks[result.failed]?.key : undefined;
@@ -63,6 +101,17 @@ export async function applyPlan(
     applied += steps.length;
     onProgress?.(applied);
   }
+}
+
+/** A check loads the stored value, so the largest values are left out. */
+function equalKeysWithin(plan: readonly Step[], storedBytesMax: number): Step[] {
+  const same = plan.filter(({ action }) => action === "same").slice(0, fixedLimits.commandsMax);
+  let bytes = 0;
+  const fits = ({ storedBytes }: Step): boolean => {
+    bytes += storedBytes;
+    return bytes <= storedBytesMax;
+  };
+  return same.sort((a, b) => a.storedBytes - b.storedBytes).filter(fits);
 }
 
 function checksWithin(steps: readonly Step[], bytesMax: number): Check[] {

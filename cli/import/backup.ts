@@ -1,6 +1,9 @@
 /** Takes one prefix from a backup. The whole file is streamed and verified, and only that prefix is kept in memory. */
 
-import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { splitsName } from "../../epoxy-client/src/bulk/move-warnings.ts";
+import type { Client } from "../../epoxy-client/src/client.ts";
+import { queryOf, toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { clusterIdOf } from "../../epoxy-client/src/transport/cluster-id.ts";
 import { isConsulRecord } from "../../input/consul-entries.ts";
 import { InputError } from "../../input/input-error.ts";
 import { quantity } from "../../input/quantity.ts";
@@ -9,20 +12,23 @@ import { whyUnreadable } from "../../input/unreadable.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { createReader } from "../../server/backup/read.ts";
+import type { Head } from "../../server/backup/write.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import type { Source } from "../input-file.ts";
-import { createKeySet, type KeySet, type Name, warnOfJoinedNames } from "./key-set.ts";
+import { quote } from "../output.ts";
+import { printable } from "./diff.ts";
+import { createKeySet, type KeySet, keyNamed, type Name, warnOfJoinedNames } from "./key-set.ts";
 
-/** @param prefix is put before each key. @throws UsageError, CommandError */
-export async function readBackup({ name, read }: Source, only: Name, prefix: Name): Promise<KeySet> {
+/** @param prefix is put before each key. @throws UsageError, CommandError, RequestError */
+export async function readBackup(client: Client, { name, read }: Source, only: Name, prefix: Name): Promise<KeySet> {
   const keys = createKeySet();
   const reader = createReader(name);
+  let head: Head;
   try {
     for await (const chunk of uncompressed(read()))
       for (const [key, { value, lease }] of reader.take(chunk))
         if (key.startsWith(only)) keys.set(prefix + key, value && toWire(value), lease !== undefined || isConsulRecord(key));
-    const { stale, takenAt } = reader.end().head;
-    if (stale === true) keys.warnings.push(`This backup is marked as stale, and may lack writes from long before ${takenAt}.`);
+    head = reader.end().head;
   } catch (error) {
     if (error instanceof EpoxyError || error instanceof UsageError) throw new UsageError(error.message);
     if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}`);
@@ -36,7 +42,35 @@ export async function readBackup({ name, read }: Source, only: Name, prefix: Nam
       `${quantity(keys.leased.size, "key")} with a lease or of the Consul gateway left out: such keys are written by their owners.`,
     );
   if (prefix !== "" && only.startsWith(prefix))
-    keys.warnings.push("The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.");
+    keys.problems.push({
+      code: "doubledPrefix",
+      message: "The keys begin with --prefix already, so it is doubled. To restore them under their own names, leave it out.",
+    });
   warnOfJoinedNames(keys, prefix);
+  checkBoundary(keys, only, prefix);
+  await checkOrigin(client, keys, head);
   return keys;
+}
+
+function checkBoundary({ values, problems }: KeySet, only: Name, prefix: Name): void {
+  const selected = Buffer.from(prefix + only, "latin1");
+  const neighbour = [...values.keys()].find((name) => splitsName(selected, Buffer.from(name, "latin1")));
+  if (neighbour === undefined) return;
+  const example = printable(quote(keyNamed(neighbour.slice(prefix.length))));
+  const message = `The prefix of --only ends within a name, so it also selects keys such as ${example}. To select one folder, end it with /.`;
+  problems.push({ code: "splitsName", message });
+}
+
+async function checkOrigin(client: Client, { values, warnings, problems }: KeySet, head: Head): Promise<void> {
+  const { cluster, clusterId, takenAt, stale } = head;
+  warnings.unshift(printable(`The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.`));
+  if (stale === true)
+    problems.push({ code: "stale", message: `This backup is marked as stale, and may lack writes from long before ${takenAt}.` });
+  const [first] = values.keys();
+  if (first === undefined) return;
+  // Every response names its cluster, and every token that may import a key may list it.
+  const destination = clusterIdOf(await client.raw(`/v1/kv?${queryOf({ prefix: keyNamed(first), limit: "1" })}`));
+  if (destination === undefined || destination === clusterId) return;
+  const message = `The backup is of another cluster than the destination (${destination}), or from before its restore. Check the file and --api.`;
+  problems.push({ code: "otherCluster", message });
 }

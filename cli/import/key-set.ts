@@ -5,6 +5,7 @@ import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { joinsName } from "../../input/entry-formats.ts";
 import { quantity } from "../../input/quantity.ts";
 import { UsageError } from "../exit.ts";
+import type { Problem } from "./problems.ts";
 
 /** A key with one character for each byte, so that equal keys are equal strings, and sort as in a list. */
 export type Name = string;
@@ -15,6 +16,7 @@ export type KeySet = {
   /** The keys of skipped files. A file may stand for a folder, so the keys below it are not pruned either. */
   readonly skipped: Set<Name>;
   readonly warnings: string[];
+  readonly problems: Problem[];
   /** Replaces an earlier entry of the key. A null value is a tombstone. @throws UsageError beyond the limits */
   set(name: Name, value: WireBytes | null, isLeased?: boolean): void;
 };
@@ -35,7 +37,7 @@ export function createKeySet(): KeySet {
     chars += name.length + lengthOf(values.get(name));
     checkLimits("source", values.size + leased.size, chars);
   };
-  return { values, leased, skipped: new Set(), warnings: [], set };
+  return { values, leased, skipped: new Set(), warnings: [], problems: [], set };
 }
 
 export function warnOfJoinedNames(keys: KeySet, prefix: Name): void {
@@ -67,4 +69,10 @@ export function binaryName(key: Bytes | WireBytes): Name {
 
 export function keyNamed(name: Name): WireBytes {
   return toWire(Buffer.from(name, "latin1"));
+}
+
+/** The name in a Unicode normalization form. A name that is not UTF-8 has none, and is returned as it is. */
+export function normalized(name: Name, form: "NFC" | "NFD" = "NFC"): Name {
+  const text = /[\x80-\xff]/.test(name) ? keyNamed(name) : null;
+  return typeof text === "string" ? binaryName(text.normalize(form)) : name;
 }

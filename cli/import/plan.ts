@@ -8,6 +8,7 @@ import type { KeyResponse } from "../../epoxy-client/src/core/types.ts";
 import { isLock } from "../../epoxy-client/src/history/is-lock.ts";
 import { mayBeHeld } from "../../epoxy-client/src/kv/ttl.ts";
 import { createCopyFilter } from "../../input/consul-entries.ts";
+import { sizeOf } from "../../input/entry-formats.ts";
 import { CommandError, exit, UsageError } from "../exit.ts";
 import { quote } from "../output.ts";
 import { printable } from "./diff.ts";
@@ -23,6 +24,8 @@ export type Step = {
   /** The version that was read, or null if the key is absent. */
   readonly version: number | null;
   readonly lease: string | undefined;
+  /** The size of the stored value, or 0 if the key is absent. */
+  readonly storedBytes: number;
   /** The stored value that differs from `value`. Only a dry run keeps it. */
   readonly previous: WireBytes | undefined;
 };
@@ -47,11 +50,13 @@ export async function planImport(client: Reader, source: KeySet, options: PlanOp
     throw new UsageError("the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix");
   const steps: Step[] = [];
   let [extra, chars] = [0, 0];
-  for await (const [name, stored] of options.prune ? listed(client, source, options) : readByName(client, source, options)) {
+  const found = options.prune ? listed(client, source, options) : readByName(client, [...source.values.keys()], options.prefix);
+  for await (const [name, stored] of found) {
     const value = source.values.get(name);
     const action = stored === null ? "create" : actionOf(name, stored, source, options);
     const previous = options.dryRun && (action === "update" || action === "keep") ? stored?.value : undefined;
-    steps.push({ action, name, value, version: stored?.version ?? null, lease: stored?.lease, previous });
+    const storedBytes = sizeOf(stored?.value ?? "");
+    steps.push({ action, name, value, version: stored?.version ?? null, lease: stored?.lease, storedBytes, previous });
     extra += Number(value === undefined);
     chars += name.length + lengthOf(previous);
     checkLimits("difference", extra, chars);
@@ -96,8 +101,7 @@ async function* listed(client: Reader, source: KeySet, { prefix }: PlanOptions):
 }
 
 /** Its cost does not depend on what else the prefix has, and the token need not cover all of it. */
-async function* readByName(client: Reader, source: KeySet, { prefix }: PlanOptions): AsyncGenerator<[Name, KeyResponse | null]> {
-  const names = [...source.values.keys()];
+export async function* readByName(client: Reader, names: readonly Name[], prefix: Name): AsyncGenerator<[Name, KeyResponse | null]> {
   const read = createImportReader(client, { prefix: Buffer.from(prefix, "latin1"), keyCount: names.length });
   for (let at = 0; at < names.length; at += READS_MAX) {
     const part = names.slice(at, at + READS_MAX);
@@ -106,11 +110,15 @@ async function* readByName(client: Reader, source: KeySet, { prefix }: PlanOptio
   }
 }
 
+/** Whether a key would be pruned, and written again with the prefix doubled. */
+export function doublesPrefix(steps: readonly Step[], { values }: KeySet, prefix: Name): boolean {
+  return steps.some(({ action, name }) => action === "delete" && values.has(prefix + name));
+}
+
 /** An export of `shop/` or of all keys, imported with `--prefix shop/ --prune`, would replace every key by one in `shop/shop/`. */
-function refuseDoubledPrefix(steps: readonly Step[], { values }: KeySet, prefix: Name): void {
-  const movesKey = steps.some(({ action, name }) => action === "delete" && values.has(prefix + name));
+function refuseDoubledPrefix(steps: readonly Step[], source: KeySet, prefix: Name): void {
   const keepsKey = steps.some(({ name, value, version }) => value !== undefined && version !== null && !name.startsWith(prefix + prefix));
-  if (movesKey && !keepsKey)
+  if (doublesPrefix(steps, source, prefix) && !keepsKey)
     throw new UsageError(
       "keys of the source begin with the prefix already, so --prefix would double it, and --prune would delete the originals. Remove the prefix from the source's keys, as docs/cli.md shows under Pruning",
     );

@@ -5,10 +5,12 @@ import { quantity } from "../../input/quantity.ts";
 import { createJsonList } from "../json-list.ts";
 import { drained, json, line, note, showKey } from "../output.ts";
 import { diffOf, printable } from "./diff.ts";
-import { type KeySet, keyNamed } from "./key-set.ts";
+import { keyNamed } from "./key-set.ts";
 import type { Action, Step } from "./plan.ts";
+import type { Problem } from "./problems.ts";
 
 type Format = { readonly json?: boolean; readonly base64?: boolean; readonly dryRun?: boolean; readonly prune?: boolean };
+type Outcome = { readonly leased: number; readonly atomic: boolean; readonly problems: readonly Problem[] };
 /** A number of keys, and the first of them. */
 type Named = { readonly count: number; readonly keys: readonly WireBytes[] };
 
@@ -23,6 +25,7 @@ const NOTES = {
     "exists with another value or with a TTL, and is kept. To replace it, use --overwrite",
     "exist with another value or with a TTL, and are kept. To replace them, use --overwrite",
   ],
+  pruned: ["was deleted", "were deleted"],
   madePermanent: ["loses its TTL, and becomes permanent", "lose their TTL, and become permanent"],
   skipped: [
     "is not written, because it is a lock or has a lease with a holder. Release or delete it first",
@@ -45,7 +48,7 @@ function noteKeys({ count, keys }: Named, [singular, plural]: readonly [string, 
   if (count > keys.length) note(`  and ${count - keys.length} more`);
 }
 
-export async function printPlan(plan: readonly Step[], source: KeySet, atomic: boolean, format: Format): Promise<void> {
+export async function printPlan(plan: readonly Step[], { leased, atomic, problems }: Outcome, format: Format): Promise<void> {
   const named = (action: Action, among = plan): Named => {
     const steps = among.filter((step) => step.action === action);
     return { count: steps.length, keys: steps.slice(0, NAMED_KEYS_MAX).map(({ name }) => keyNamed(name)) };
@@ -54,12 +57,15 @@ export async function printPlan(plan: readonly Step[], source: KeySet, atomic: b
   const withLease = plan.filter(({ lease }) => lease !== undefined);
   const madePermanent = named("update", withLease);
   const written = named("create").count + named("update").count;
-  const [deleted, kept] = [named("delete").count, named("same").count + different.count];
-  const summary = { written, deleted, kept, leased: source.leased.size, different, skipped, spared, madePermanent, atomic };
+  const pruned = named("delete");
+  const deleted = pruned.count;
+  const kept = named("same").count + different.count;
+  const details = { ...(deleted > 0 && { pruned }), ...(problems.length > 0 && { problems }) };
+  const summary = { written, deleted, kept, leased, different, skipped, spared, madePermanent, atomic, ...details };
   const changes = format.dryRun ? plan.filter(({ action }) => action !== "same") : [];
   if (format.json && format.dryRun) {
     const list = createJsonList("changes");
-    for (const { name, ...step } of changes) await list.add([{ key: keyNamed(name), ...step }]);
+    for (const { name, storedBytes: _, ...step } of changes) await list.add([{ key: keyNamed(name), ...step }]);
     list.end({ ...summary, dryRun: true });
   } else if (format.json) json(summary);
   else {
@@ -72,6 +78,7 @@ export async function printPlan(plan: readonly Step[], source: KeySet, atomic: b
     ].join("");
     line(`${quantity(written, "key")} ${format.dryRun ? "would be " : ""}written${rest}`);
   }
+  if (!format.dryRun) noteKeys(pruned, NOTES.pruned, format);
   noteKeys(different, NOTES.kept, format);
   noteKeys(madePermanent, NOTES.madePermanent, format);
   noteKeys(skipped, NOTES.skipped, format);

@@ -93,3 +93,25 @@ test("a backup that was converted as text is refused with the cause, and with a 
     assert.deepEqual([code, readFileSync(`${root}/repaired.backup`, "utf8")], [2, whole]);
   }
 });
+
+test("--only names the backup's cluster and time, and warns of another cluster, a split name and a stale backup", async (t) => {
+  const { run, save, fill, stored, servers } = await importStage(t);
+  await fill({ "t/1/plan": "old", "t/10/plan": "old" });
+  const own = (await servers[0].app.inject({ url: "/v1/backup" })).body;
+  save({ own, other: released("consul-9f3423a"), stale: released("stale-backup-39d1df9") });
+  const current = { "t/1/plan": "broken", "t/10/plan": "new" };
+  await fill(current);
+  for (const [words, warning] of [
+    ["./own --only t/1", /also selects keys such as "t\/10\/plan"/],
+    ["./other --only flagged", /of another cluster/],
+    ["./stale --only early", /marked as stale/],
+  ]) {
+    const { code, stderr } = await run(`import ${words} --overwrite --dry-run`);
+    assert.match(stderr, warning);
+    assert.deepEqual([code, (await run(`import ${words} --overwrite --strict-source`)).code, await stored()], [0, 3, current]);
+  }
+  const { cluster, clusterId, takenAt } = JSON.parse(own.split("\n")[0]);
+  const { stderr } = await run("import ./own --only t/1/ --overwrite --strict-source");
+  assert.equal(stderr, `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.\n`);
+  assert.deepEqual(await stored(), { ...current, "t/1/plan": "old" });
+});

@@ -205,7 +205,7 @@ test("--dry-run prints an escaped diff, and needs only the read scope for the pr
   assert.equal((await as("read", `import ./c ${PRUNE}`)).code, 1);
   assert.equal((await as("write", "import ./c --prefix other/ --dry-run")).code, 1);
   const { stdout, stderr } = await as("write", `import ./c ${PRUNE}`);
-  assert.deepEqual([stdout, stderr], ["3 keys written, 1 deleted, 1 was there already\n", ""]);
+  assert.deepEqual([stdout, stderr], ["3 keys written, 1 deleted, 1 was there already\n", "1 key was deleted:\n  app/z\\x0a\\u{202e}\n"]);
 });
 
 test("an import can be rolled back although the writes of the old values have left the change stream", async (t) => {

@@ -12,7 +12,7 @@ export const DAY_MS = 86_400_000;
 export async function importStage(t: TestContext, deps = {}, token?: string) {
   // The virtual clock would run on while the commands are loaded.
   await Promise.all(
-    ["run", "commands/import", "commands/del", "commands/export", "commands/history", "commands/move"].map(
+    ["run", "commands/import", "commands/del", "commands/export", "commands/history", "commands/move", "commands/undelete"].map(
       (name) => import(`../../cli/${name}.ts`),
     ),
   );

@@ -1,0 +1,87 @@
+/** Reads an export of Epoxy, Consul or etcd, and finds out whether it is complete. */
+import { toWire } from "../../epoxy-client/src/core/bytes.ts";
+import { EntryDecoder, STALE_EXPORT } from "../../input/entries.ts";
+import type { Entry, EntryFormat, Fields } from "../../input/entry-formats.ts";
+import { InputError } from "../../input/input-error.ts";
+import { NotJsonAtAll } from "../../input/json.ts";
+import { jsonValuesOf } from "../../input/json-values.ts";
+import { repeatedKeysWarning } from "../../input/repeated-keys.ts";
+import { uncompressed } from "../../input/uncompressed.ts";
+import { whyUnreadable } from "../../input/unreadable.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import { keyOf } from "../context.ts";
+import { CommandError, exit, UsageError } from "../exit.ts";
+import type { Source } from "../input-file.ts";
+import { binaryName, createKeySet, type KeySet } from "./key-set.ts";
+
+export type ExportOptions = {
+  readonly format?: EntryFormat;
+  readonly allowIncomplete?: boolean;
+  readonly strictSource?: boolean;
+  readonly prefix?: string;
+  readonly prune?: boolean;
+  readonly base64?: boolean;
+};
+
+const HOW_TO_EXPORT = ". Import the output of `epoxy export`, `consul kv export` or `etcdctl get -w json`";
+const UNVERIFIABLE =
+  "The file cannot prove that it is complete and not stale, because it has no trailer. Write it with epoxy export --verifiable, or as one JSON array.";
+const MAY_BE_TRUNCATED =
+  "--prune cannot tell whether a pipe has delivered all entries, unless they come from epoxy export --verifiable, or are one JSON array or one response of etcd. Save them to a file, and import it if their writer has succeeded";
+const UNTERMINATED =
+  "its last line has no newline, as after an export that failed, so --prune could delete the keys that are missing. Export it again, or add the newline if it is complete";
+const CLOSING_BRACE = 0x7d;
+
+export async function readExport(source: Source, options: ExportOptions): Promise<KeySet> {
+  const keys = createKeySet();
+  let repeated = 0;
+  for await (const entries of entriesOf(source, options, keys))
+    for (const { key, value, isLeased } of entries) {
+      const name = binaryName(key);
+      const isRepeated = keys.values.has(name);
+      // As in a streamed import, an entry that is left out supersedes no other.
+      if (isLeased && isRepeated) continue;
+      repeated += Number(isRepeated);
+      keys.set(name, toWire(value), isLeased);
+    }
+  if (repeated > 0) keys.warnings.push(repeatedKeysWarning(repeated));
+  return keys;
+}
+
+/** Adds to the warnings and problems at the end of the file. @throws UsageError, CommandError */
+export async function* entriesOf(
+  { name, isPipe, read }: Source,
+  options: ExportOptions,
+  { warnings, problems }: Pick<KeySet, "warnings" | "problems">,
+): AsyncGenerator<readonly Entry[]> {
+  const prefix = toWire(keyOf(options.prefix ?? "", options));
+  const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
+  let [count, isDelimited] = [0, true];
+  let lastByte: number | undefined;
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of uncompressed(read())) {
+      lastByte = chunk.at(-1) ?? lastByte;
+      yield chunk;
+    }
+  }
+  try {
+    for await (const values of jsonValuesOf(chunks())) {
+      yield values.flatMap((value) => decoder.decode(value));
+      count += values.length;
+      isDelimited &&= count <= 1 && values.every(({ json }) => Array.isArray(json) || "header" in (json as Fields));
+    }
+    warnings.push(...decoder.finish().filter((warning) => warning !== STALE_EXPORT));
+    const { isComplete, isStale } = decoder.frames;
+    if (isStale && options.prune) throw new InputError(`--prune could delete newer keys. ${STALE_EXPORT}`);
+    if (isStale) problems.push({ code: "stale", message: STALE_EXPORT });
+    if (isComplete) return;
+    // Plain JSON lines have no trailer, so a writer that fails between two lines leaves a valid input.
+    if (options.prune && isPipe && !isDelimited) throw new InputError(MAY_BE_TRUNCATED);
+    if (options.prune && !isDelimited && lastByte === CLOSING_BRACE) throw new InputError(UNTERMINATED);
+    if ((options.prune || options.strictSource) && (!isDelimited || count === 0))
+      problems.push({ code: "unverifiable", message: UNVERIFIABLE });
+  } catch (error) {
+    if (error instanceof InputError) throw new UsageError(`${name}: ${error.message}${error instanceof NotJsonAtAll ? HOW_TO_EXPORT : ""}`);
+    throw new CommandError(`${name} cannot be read: ${whyUnreadable(error)}`, exit.error, { cause: error });
+  }
+}
