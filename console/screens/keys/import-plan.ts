@@ -3,7 +3,7 @@ import type { Entry, EntryFormat } from "../../../input/entry-formats.ts";
 
 /** After decompression. The tab holds all entries in memory. */
 export const IMPORT_BYTES_MAX: number = 32 * 1024 * 1024;
-export const ALLOW_INCOMPLETE = "Accept an incomplete etcd export";
+export const ALLOW_INCOMPLETE = "Accept an incomplete export";
 
 export type ImportOptions = { readonly format: EntryFormat | undefined; readonly allowIncomplete: boolean; readonly prefix: string };
 /** `entries` has each key once, and no key with a lease. `warnings`: what cannot be kept. */
