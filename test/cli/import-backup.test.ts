@@ -1,5 +1,6 @@
 /** `epoxy import BACKUP --only PREFIX`. */
 import assert from "node:assert/strict";
+import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -74,4 +75,43 @@ test("a backup that is corrupt outside of the prefix is refused, and a stale one
     assert.equal(code, exitCode, stderr);
   }
   assert.deepEqual(await stored(), {});
+});
+
+test("a backup that was converted as text is refused with the cause, and with a command that repairs it", async (t) => {
+  const { run, save, root } = await importStage(t);
+  const whole = backupOf(3, [["a/k", "é\r\n"]]);
+  const crlf = whole.replaceAll("\n", "\r\n");
+  for (const [FILE, cause] of [
+    [crlf, /line ends are CRLF/],
+    [`\ufeff${crlf}`, /byte-order mark/],
+    [Buffer.from(`\ufeff${crlf}`, "utf16le"), /is in UTF-16/],
+  ]) {
+    save({ FILE });
+    const { code, stderr } = await run("import ./FILE --only a/");
+    assert.match(stderr, cause);
+    execSync(/Convert it back: (.*)/.exec(stderr)[1], { cwd: root });
+    assert.deepEqual([code, readFileSync(`${root}/repaired.backup`, "utf8")], [2, whole]);
+  }
+});
+
+test("--only names the backup's cluster and time, and warns of another cluster, a split name and a stale backup", async (t) => {
+  const { run, save, fill, stored, servers } = await importStage(t);
+  await fill({ "t/1/plan": "old", "t/10/plan": "old" });
+  const own = (await servers[0].app.inject({ url: "/v1/backup" })).body;
+  save({ own, other: released("consul-9f3423a"), stale: released("stale-backup-39d1df9") });
+  const current = { "t/1/plan": "broken", "t/10/plan": "new" };
+  await fill(current);
+  for (const [words, warning] of [
+    ["./own --only t/1", /also selects keys such as "t\/10\/plan"/],
+    ["./other --only flagged", /of another cluster/],
+    ["./stale --only early", /marked as stale/],
+  ]) {
+    const { code, stderr } = await run(`import ${words} --overwrite --dry-run`);
+    assert.match(stderr, warning);
+    assert.deepEqual([code, (await run(`import ${words} --overwrite --strict-source`)).code, await stored()], [0, 3, current]);
+  }
+  const { cluster, clusterId, takenAt } = JSON.parse(own.split("\n")[0]);
+  const { stderr } = await run("import ./own --only t/1/ --overwrite --strict-source");
+  assert.equal(stderr, `The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.\n`);
+  assert.deepEqual(await stored(), { ...current, "t/1/plan": "old" });
 });
