@@ -324,6 +324,7 @@ export type SlotRange = { readonly replica: ReplicaId; readonly from: number; re
 export type ResyncTransfer = { readonly driver: string; readonly source: ReplicaId | 0; readonly cursor: string };
 /** `discarded`: the progress of the data that a transfer replaces. `gaps`: see TRUNCATION step 9. */
 export type ResyncRecord = { readonly transfer: ResyncTransfer | null; readonly discarded: Progress; readonly gaps: readonly SlotRange[] };
+export type MemberReport = Readonly<{ replica: ReplicaId; epoch: number; floor: Frontier; capacityBytes: number }>;
 
 /** The heartbeat of a process that uses this store, with the newest cluster format that it supports (RECONFIGURE step 21). */
 export type ProcessHeartbeat = {
@@ -366,6 +367,7 @@ export type Records = {
   processes: ProcessesRecord;
   previous: PreviousRecord;
   counts: CountsRecord;
+  reports: { readonly members: readonly MemberReport[] };
   resync: ResyncRecord;
   backup: { readonly takenAtMs: number };
 };

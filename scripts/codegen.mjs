@@ -14,6 +14,7 @@ const schemas = [
   "previous-v1",
   "counts-v1",
   "deleted-v1",
+  "reports-v1",
   "resync-v1",
   "backup-v1",
 ];

@@ -23,6 +23,7 @@ const PREFIXES = {
   processes: "m:processes",
   previous: "m:previous",
   counts: "m:counts:",
+  reports: "m:reports",
   resync: "m:resync",
   backup: "m:backup",
 } as const satisfies Record<RecordKind, string>;

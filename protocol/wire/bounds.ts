@@ -18,6 +18,7 @@ export const bounds = {
   MemberList: fixedLimits.membersMax,
   ChainLinks: UNBOUNDED,
   Footprints: UNBOUNDED,
+  MemberReports: UNBOUNDED,
   SlotRanges: UNBOUNDED,
   ValidateConflicts: UNBOUNDED,
   CommittedInstances: UNBOUNDED,

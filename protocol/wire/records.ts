@@ -30,6 +30,7 @@ import * as format from "./generated/format-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
 import * as v2 from "./generated/records-v2.ts";
+import * as reports from "./generated/reports-v1.ts";
 import * as resync from "./generated/resync-v1.ts";
 import { asLeased, asNoted, changeFromWire, changeToWire, isCounting } from "./v1-state.ts";
 import { payloadFromWire, payloadToWire } from "./v1-values.ts";
@@ -63,6 +64,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   processes: withFirstByte({ write: format.writeProcessesRecord, read: format.readProcessesRecord }),
   previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
   counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
+  reports: withFirstByte({ write: reports.writeReportsRecord, read: reports.readReportsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
   backup: withFirstByte({ write: backup.writeBackupRecord, read: backup.readBackupRecord }),
 };

@@ -349,6 +349,7 @@ export const anyRecord: { readonly [K in keyof Records]: fc.Arbitrary<Records[K]
     ends: few(struct({ epoch: anyEpoch, digest: hex32 })),
   }),
   copied: struct({ copy: anyUint, upTo: anyText }),
+  reports: struct({ members: few(struct({ replica: anyReplicaId, epoch: anyUint, floor: anyFrontier, capacityBytes: anyUint })) }),
   resync: struct({
     transfer: orNull(struct({ driver: anyText, source: anyReplicaId, cursor: anyText })),
     discarded: struct({ executed: anyFrontier, globalFloor: anyFrontier }),

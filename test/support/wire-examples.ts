@@ -382,6 +382,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
     },
   ],
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
+  reports: [{ members: [{ replica: 3 as ReplicaId, epoch: 4, floor: [], capacityBytes: 2 ** 30 }] }],
   resync: [{ transfer: null, discarded: { executed: [], globalFloor: [] }, gaps: [{ replica: 1 as ReplicaId, from: 7, to: 900 }] }],
   previous: [{ untilMs: 1_790_000_000_000 }],
   backup: [{ takenAtMs: 1_790_000_000_000 }],
