@@ -66,3 +66,9 @@ export function applyToLease(state: Overlay, command: Exclude<LeaseCommand, { ki
       return unreachable(command);
   }
 }
+
+/**
+ * No lease has this many renewals, so an `endLease` that expects them is only a barrier. The probes of expiry expect one more, by which a
+ * full store tells them from a client's request.
+ */
+export const BARRIER_RENEWALS = Number.MAX_SAFE_INTEGER - 1;

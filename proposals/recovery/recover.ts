@@ -13,6 +13,7 @@ import { applyStep, type Context, suspected, votersOf } from "../core/context.ts
 import { beyondMs, quorumCall, type Replies, startQuorumCall, timeFor } from "../core/quorum-call.ts";
 import { healthyRoundTripMs, quorumRoundTripMs } from "../core/round-trips.ts";
 import { commitReported, commitValue } from "../execution/commit.ts";
+import { priorityOfRecovery } from "../write/space-priority.ts";
 import { type RecoverySchedule, recoveryMs } from "./recovery-schedule.ts";
 import type { Relay } from "./relay.ts";
 
@@ -87,12 +88,13 @@ async function recoverOnce(ctx: Context, state: State, id: InstanceId, isHedge: 
   const above = state.ballotsSeen.get(id) ?? null;
   const self = ctx.identity.replica?.self as ReplicaId;
   const knownCounter = state.schedule.stuck.get(id)?.ballot?.counter ?? 0;
+  const options = { priority: () => priorityOfRecovery(ctx) };
   const { started, record, replica } = await ctx.store.transact((tx) => {
     // Another process may have started a recovery since the record was read.
     const isTaken = isHedge && (getInstance(tx, id)?.ballot.counter ?? 0) > knownCounter;
     const started = isTaken ? null : applyStep(tx, startRecovery(tx, { id, self, above }));
     return { started, record: getInstance(tx, id), replica: tx.get("replica", "") };
-  });
+  }, options);
   if (started === null) return;
   if (started.kind === "committed") {
     const { value, deps } = started;

@@ -40,7 +40,13 @@ export function createReserve(backend: Pick<Backend, "quota">): Reserve {
     // The smallest reserve starts at the usage that was found, which is far above a limit that has been lowered.
     const baseBytes = Math.max(limitBytes, lowest?.usedBytes ?? 0);
     const isWithin = (part: number) => usedBytes <= Math.max(limitBytes * (1 + part * RESERVE_SHARE), baseBytes + part * reserveBytesMin);
-    return { write: usedBytes <= limitBytes, maintenance: isWithin(0.5), replication: isWithin(1), essential: true };
+    return {
+      write: usedBytes <= limitBytes,
+      maintenance: isWithin(0.5),
+      renewal: isWithin(0.75),
+      replication: isWithin(1),
+      essential: true,
+    };
   }
 
   return { isFull: () => lowest !== null, measure: () => (pending ??= measure()) };

@@ -1,52 +1,77 @@
 /** Which proposals a full store still accepts (proposals/store/README.md, "A full store"). */
 import { unreachable } from "../../protocol/assert.ts";
+import { BARRIER_RENEWALS } from "../../protocol/leases.ts";
 import type { AcceptorRequest } from "../../protocol/messages.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import { type Context, MEMBERS_KEY } from "../core/context.ts";
 import type { SpacePriority } from "../ports.ts";
+import { lagBehind } from "../sync/catch-up.ts";
 import { isClosing } from "./refusals.ts";
+
+const ASCENDING: readonly SpacePriority[] = ["write", "maintenance", "renewal", "replication", "essential"];
 
 /** The lowest priority among these requests. */
 export function priorityOfRequests(requests: readonly { readonly entry: Entry }[]): SpacePriority {
-  const commands = requests.flatMap(({ entry }) => entry.commands).filter((command) => !changesMembers(command));
-  if (commands.length === 0) return "essential";
-  return commands.some(addsData) ? "write" : "maintenance";
+  return lowestOf(requests.flatMap(({ entry }) => entry.commands));
 }
 
 /** Removing a member and draining an epoch are what frees the log, and each takes a bounded number of instances. */
 export function priorityOfMessage(ctx: Context, request: AcceptorRequest): SpacePriority {
   if (isClosing(ctx) && request.epoch === ctx.identity.replica?.epoch) return "essential";
   const value = "payload" in request ? request.payload : "value" in request ? request.value : "nop";
-  return value !== "nop" && value.entries.some(({ commands }) => commands.some(changesMembers)) ? "essential" : "replication";
+  if (value === "nop") return "replication";
+  const commands = value.entries.flatMap((entry) => entry.commands);
+  if (commands.some(changesMembers)) return "essential";
+  // Expiry and purges free nothing at a replica that lags too far to execute them.
+  return lowestOf(commands) === "essential" && lagBehind(ctx) <= ctx.limits.pageEntriesMax ? "essential" : "replication";
+}
+
+/** A recovery begins with a record of its ballot, also for an instance that the store has refused (TRUNCATION step 8a). */
+export function priorityOfRecovery(ctx: Context): SpacePriority {
+  return isClosing(ctx) ? "essential" : "replication";
 }
 
 function changesMembers(command: Command): boolean {
   return command.kind === "checkAndSet" && command.key === MEMBERS_KEY;
 }
 
-function addsData(command: Command): boolean {
+function lowestOf(commands: readonly Command[]): SpacePriority {
+  const priorities = new Set(commands.map(priorityOf));
+  return ASCENDING.find((priority) => priorities.has(priority)) ?? "maintenance";
+}
+
+/**
+ * A client's delete or read stores an idempotency record, so clients can use up any room that they are given. Expiry and purges need no
+ * limit, because their number is bounded by what they delete. Renewals come between the two, or deletes would make held leases expire.
+ */
+function priorityOf(command: Command): SpacePriority {
+  if (changesMembers(command)) return "essential";
   switch (command.kind) {
     case "set":
-      return command.value !== null;
+      return command.value === null ? "maintenance" : "write";
     case "checkAndSet":
-      return command.newValue !== null;
+      return command.newValue === null ? "maintenance" : "write";
     case "txn":
-      return command.commands.some(addsData);
+      return lowestOf(command.commands) === "write" ? "write" : "maintenance";
     case "add":
     case "addWithin":
     case "attach":
     case "grantLease":
-      return true;
+      return "write";
     case "get":
     case "delete":
-    case "renewLease":
-    case "endLease":
     case "releaseLease":
+      return "maintenance";
+    case "renewLease":
+      return "renewal";
+    case "endLease":
+      // A revocation and its barrier come from a client.
+      return command.renewals === null || command.renewals === BARRIER_RENEWALS ? "maintenance" : "essential";
     case "deleteLeased":
     case "closeBucket":
     case "above":
     case "forget":
-      return false;
+      return "essential";
     default:
       return unreachable(command);
   }

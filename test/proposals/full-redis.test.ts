@@ -49,6 +49,8 @@ test("a Redis that the log has filled refuses only new writes, reports that, and
   await cluster.propose(1, { kind: "delete", key: "k" });
   assert.equal(await cluster.read(2, "k"), null);
 
+  assert.equal(await store.moveNames(1, 0), true, "the name index is still compacted");
+
   cluster.heal();
   await until("it accepts writes", async () => (await store.checkCapacity()) === null && (await write()) === "none");
   assert.deepEqual(await operator.call("ACL", "LOG"), []);

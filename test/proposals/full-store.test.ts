@@ -1,6 +1,7 @@
 /** Stores that fill up, in virtual time. In format 8, the log for an absent member has no bound. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { BARRIER_RENEWALS } from "../../protocol/leases.ts";
 import type { Command, Key } from "../../protocol/types.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { bytes, codeOf, formed, kindOf, type MemoryCluster, set, until } from "../support/virtual-cluster.ts";
@@ -112,4 +113,46 @@ test("with a bounded log, no write is refused although a minute of log exceeds t
     assert.equal(await codeOf(cluster.propose(1, logOnly("a"))), "none", `write ${i}`);
     await virtualClock.sleep(600);
   }
+});
+
+test("once deletes have used their reserve, a renewed lease stays, and an abandoned one expires with its key", async (t) => {
+  const cluster = await formed(t);
+  const grant = async (key: string) => {
+    const { lease } = await cluster.replica(1).grantLease({ ttlMs: 3_000, idempotencyKey: null, timeoutMs });
+    await cluster.propose(1, { kind: "attach", key, lease, expect: null, value: bytes("1") });
+    return lease;
+  };
+  const [held] = [await grant("held"), await grant("abandoned")];
+  for (const at of [1, 2, 3]) cluster.datacenter(at).disk.capacityBytes = 1_000;
+  for (const at of [1, 2, 3])
+    assert.equal(await firstFailure(() => cluster.propose(at, { kind: "delete", key: "k".repeat(1_000) })), "storageFull");
+  for (const renewals of [null, BARRIER_RENEWALS])
+    assert.equal(await codeOf(cluster.propose(1, { kind: "endLease", lease: held, renewals })), "storageFull");
+  for (let i = 0; i < 7; i++) {
+    await cluster.replica(1).renewLease({ lease: held, timeoutMs });
+    await virtualClock.sleep(1_000);
+  }
+  assert.deepEqual([await cluster.local(2, "held"), await cluster.local(2, "abandoned")], ["1", null]);
+});
+
+test("idempotency records that have used up the reserve of clients expire when they are due, and not before", async (t) => {
+  const HOUR_MS = 3_600_000;
+  let skippedMs = 0;
+  const limits = { keepDecidedMs: 1_000, bucketsEveryMs: 1_000 };
+  const cluster = await formed(t, { wallMs: () => virtualClock.wallMs() + skippedMs, limits });
+  await cluster.propose(1, set("large", VALUE.repeat(10)));
+  await virtualClock.sleep(2_000);
+  for (const at of [1, 2, 3]) Object.assign(cluster.datacenter(at).disk, { capacityBytes: CAPACITY_BYTES, changesBytesMax: 1_000 });
+  const records = () => [...cluster.datacenter(1).disk.records.keys()].filter((name) => name.startsWith("r:")).length;
+  const hour = Math.floor(cluster.replica(1).time() / HOUR_MS);
+  // Each record has the value that was read, whose size is not known when the read is admitted.
+  const read = (i: number) =>
+    cluster.replica(1).propose({ commands: [{ kind: "get", key: "large" }], idempotencyKey: `${hour}\t${i}`, timeoutMs });
+  let count = 0;
+  // The pause lets the log be pruned, so that only the records fill the store.
+  while ((await codeOf(read(count))) === "none" && ++count < 20) await virtualClock.sleep(3_000);
+  assert.deepEqual([await codeOf(cluster.propose(1, { kind: "delete", key: "a" })), records()], ["storageFull", count]);
+  skippedMs += 3 * HOUR_MS;
+  await until("the records expire", () => records() === 0);
+  await untilWritable(cluster, 1);
 });

@@ -90,7 +90,8 @@ export function scriptsFor({
     countNames: { source: names + sources.countNames, keys: [] },
     countLeaves: { source: `${names}return call('ZCARD', boundsKey)`, keys: [] },
     sampleNames: { source: names + sources.sampleNames, keys: [] },
-    moveNames: { source: names + sources.moveNames, keys: [] },
+    // Moving names frees memory, so it also runs above maxmemory.
+    moveNames: { source: `#!lua flags=allow-oom\n${names}${sources.moveNames}`, keys: [] },
     indexTombstones: { source: names + migration + sources.changeNames + sources.indexTombstones, keys: [] },
     readChanges: { source: constants({ ...streamKeys, LARGE_CHANGE_BYTES }) + sources.readChanges, keys: [] },
   };
