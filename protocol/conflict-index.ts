@@ -1,9 +1,9 @@
 /**
  * The instances that a replica knows on each footprint: spec/KEYS.md, PROPOSAL 10. An id leaves the index only below the global floor,
- * and this is also true of a Nop.
+ * and this is also true of a Nop. The exception is a Commit that a resync deletes.
  */
 import { accessesConflict, footprints } from "./conflict.ts";
-import { covers, frontierOf, frontierWithin, maxFrontier } from "./frontier.ts";
+import { covers, frontierOf, frontierWithin, maxFrontier, minFrontier } from "./frontier.ts";
 import { ownerOf, slotOf } from "./ids.ts";
 import type { Limits } from "./limits.ts";
 import type {
@@ -127,7 +127,7 @@ function splitOff(
 
 type Split = { readonly late: readonly IndexEntry[]; readonly early: readonly IndexEntry[]; readonly older: OlderEntries | undefined };
 
-/** Pages are immutable. So the cost of a write does not grow with the entries that an unreachable member keeps from being pruned. */
+/** A write changes no existing page. So the cost of a write does not grow with the entries that an unreachable member keeps from being pruned. */
 function withPage(view: View, footprint: Footprint, { late, early, older }: Split, globalFloor: Frontier): Write[] {
   const last = (older?.last ?? 0) + 1;
   let first = older?.first ?? last;
@@ -139,9 +139,33 @@ function withPage(view: View, footprint: Footprint, { late, early, older }: Spli
     if (oldest?.entries.some(({ id }) => !covers(globalFloor, id))) break;
     writes.push({ kind: "index", id: pageName(footprint, first), record: null });
   }
-  const top = frontierOf(new Map(early.map(({ id }) => [ownerOf(id), slotOf(id)])));
-  const upTo = maxFrontier([older?.upTo ?? [], top]);
+  const upTo = maxFrontier([older?.upTo ?? [], topOf(early)]);
   return [...writes, { kind: "index", id: footprint, record: { entries: late, older: { first, last, upTo } } }];
+}
+
+/** Removes ids above the global floor from a footprint's index and pages. Their records must be deleted with them (TRUNCATION step 6a). */
+export function unregister(view: View, footprint: Footprint, ids: ReadonlySet<InstanceId>, globalFloor: Frontier): Write[] {
+  const [index, ...pages] = pagesAbove(view, footprint, globalFloor);
+  if (index === undefined) return [];
+  const keptOf = (page: IndexRecord): IndexEntry[] => page.entries.filter(({ id }) => !ids.has(id));
+  const { older } = index;
+  const entries = keptOf(index);
+  if (older === undefined) return [{ kind: "index", id: footprint, record: entries.length === 0 ? null : { entries } }];
+  const writes: Write[] = [];
+  // `upTo` falls to what the pages still have, or the index might not be idle when its last instance is pruned.
+  let upTo = minFrontier([older.upTo, globalFloor]);
+  for (const [i, page] of pages.entries()) {
+    const kept = keptOf(page);
+    upTo = maxFrontier([upTo, topOf(kept)]);
+    if (kept.length < page.entries.length)
+      writes.push({ kind: "index", id: pageName(footprint, older.last - i), record: { ...page, entries: kept } });
+  }
+  return [...writes, { kind: "index", id: footprint, record: { entries, older: { ...older, upTo } } }];
+}
+
+/** The highest slot of each column among ascending entries. */
+function topOf(entries: readonly IndexEntry[]): Frontier {
+  return frontierOf(new Map(entries.map(({ id }) => [ownerOf(id), slotOf(id)])));
 }
 
 /** Whether the global floor has passed all entries of a footprint, so that its index can be dropped. */

@@ -1,9 +1,10 @@
 /** The rules by which the log is truncated past a lagging member: spec/TRUNCATION.md. */
+import { assert } from "./assert.ts";
 import { type Chain, chainOf, isVoter, linkOf } from "./chain.ts";
 import { FIRST_FORMAT, formatOf } from "./format.ts";
 import { frontierOf, frontierSlot, frontierWithin, maxFrontier } from "./frontier.ts";
 import { thresholds } from "./quorum.ts";
-import type { ChainLink, Frontier, ReplicaId, Step, View } from "./types.ts";
+import type { ChainLink, Frontier, Progress, ReplicaId, Step, View } from "./types.ts";
 
 export function boundsLog(link: ChainLink | null | undefined): boolean {
   return formatOf(link ?? null) >= FIRST_FORMAT.boundedLog;
@@ -27,6 +28,21 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
   if (frontierWithin(floor, progress.globalFloor)) return { reply: false, writes: [] };
   const record = { ...progress, globalFloor: maxFrontier([progress.globalFloor, floor]) };
   return { reply: true, writes: [{ kind: "progress", id: "", record }] };
+}
+
+/**
+ * Step 6a: the same for a member that has discarded its data at the end of `epoch`. The reply is the progress of that data, with the floor.
+ *
+ * @param epochOf an epoch that the peer has activated
+ */
+export function truncateDiscarded(view: View, epoch: number, epochOf: (peer: ReplicaId) => number): Step<Progress> {
+  const [resync, chain] = [view.get("resync", ""), chainOf(view)];
+  const next = linkOf(chain, epoch + 1);
+  assert(resync !== null && next !== null, "only the data of a closed epoch is discarded");
+  const live = liveLink(chain, chain.length, epochOf);
+  if (live === null || live.epoch <= epoch || !boundsLog(live)) return { reply: resync.discarded, writes: [] };
+  const discarded = { ...resync.discarded, globalFloor: maxFrontier([resync.discarded.globalFloor, next.settled.frontier]) };
+  return { reply: discarded, writes: [{ kind: "resync", id: "", record: { ...resync, discarded } }] };
 }
 
 /** The newest link up to `epoch` that a slow quorum of its voters has activated. That is true of every closed epoch, since one froze it. */

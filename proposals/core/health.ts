@@ -2,12 +2,13 @@
  * The failure detector: each peer's reachability, round-trip time and last reported state, as this process has observed them. A peer's
  * entry is created on first use, and dropped with its address. A peer is suspected until its first reply.
  *
- * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage shows. Only the counters survive a
- * restart (peer-counters.ts).
+ * Within one incarnation, a peer's counter never decreases here, so that a rollback of its storage shows. Only the counters and the
+ * reports survive a restart (peer-counters.ts, sync/reports.ts).
  */
 import { linkOf } from "../../protocol/chain.ts";
+import { maxFrontier } from "../../protocol/frontier.ts";
 import type { ReplicaStatus, SyncState } from "../../protocol/messages.ts";
-import type { ReplicaId } from "../../protocol/types.ts";
+import type { MemberReport, ReplicaId } from "../../protocol/types.ts";
 import type { PeerResponse, Ports } from "../ports.ts";
 import { type Identity, isReceivingSnapshot } from "./identity-cache.ts";
 import { about } from "./log-subject.ts";
@@ -47,6 +48,12 @@ export type Peer = {
   readonly previousSync: SyncState | null;
   /** When `previousSync` was last replaced. Null if the peer has sent no sync since `invalidateSyncs`. */
   readonly syncMs: number | null;
+  /** When a reply to a heartbeat last showed that it was not left behind. */
+  readonly withinLogMs: number | null;
+  /** The highest epoch and advertised floor that it is known to have reached, also through other members (TRUNCATION step 10). */
+  readonly reported: Pick<MemberReport, "epoch" | "floor">;
+  /** The capacity of its store, as it last reported it. 0 if it is unknown. */
+  readonly capacityBytes: number;
   /** Why it refuses this replica's requests, as last logged. */
   readonly refusal: { readonly why: string; readonly atMs: number } | null;
   /** When its syncs began to fail, and whether that has been logged. Null while it is reachable. */
@@ -76,6 +83,9 @@ export type HealthTracker = {
   recordStorage(id: ReplicaId, incarnation: string, counter: number): void;
   /** Records the sync state from a peer's request or reply. */
   recordSync(id: ReplicaId, sync: SyncState): void;
+  recordWithinLog(id: ReplicaId): void;
+  recordReported(id: ReplicaId, reported: Peer["reported"]): void;
+  recordCapacity(id: ReplicaId, capacityBytes: number): void;
   /** Every voter of a new epoch has a complete snapshot, even if it has not reported that yet. Its next reply has its real epoch. */
   markVoters(voters: readonly ReplicaId[]): void;
   /** Called when this replica's storage may have been replaced. Earlier syncs no longer count towards verifying it. */
@@ -110,6 +120,13 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
     recordRefusal: (id, why) => recordRefusal(table, id, why),
     recordStorage: (id, incarnation, counter) => recordStorage(getOrAdd(table, id), incarnation, counter),
     recordSync: (id, sync) => recordSync(table, id, sync),
+    recordWithinLog(id) {
+      getOrAdd(table, id).withinLogMs = clock.monotonicMs();
+    },
+    recordReported: (id, reported) => recordReported(getOrAdd(table, id), reported),
+    recordCapacity(id, capacityBytes) {
+      getOrAdd(table, id).capacityBytes = capacityBytes;
+    },
     markVoters(voters) {
       for (const id of voters) {
         const peer = all.get(id);
@@ -139,6 +156,9 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
       sync: null,
       previousSync: null,
       syncMs: null,
+      withinLogMs: null,
+      reported: { epoch: 0, floor: [] },
+      capacityBytes: 0,
       refusal: null,
       outage: null,
     };
@@ -229,4 +249,9 @@ function recordSync(table: Table, id: ReplicaId, sync: SyncState): void {
     peer.syncMs = now;
   }
   peer.sync = sync;
+  recordReported(peer, { epoch: peer.epoch, floor: sync.advertisedFloor });
+}
+
+function recordReported(peer: Writable<Peer>, { epoch, floor }: Peer["reported"]): void {
+  peer.reported = { epoch: Math.max(peer.reported.epoch, epoch), floor: maxFrontier([peer.reported.floor, floor]) };
 }

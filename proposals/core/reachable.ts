@@ -1,8 +1,10 @@
 /** Whether a quorum is reachable. This only decides which requests fail fast: safety never depends on it. */
 import { EpoxyError } from "../../protocol/errors.ts";
+import { frontierWithin } from "../../protocol/frontier.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
-import { type Context, currentLink } from "./context.ts";
+import { type Context, currentLink, suspected } from "./context.ts";
+import type { Peer } from "./health.ts";
 import { isReceivingSnapshot } from "./identity-cache.ts";
 
 /**
@@ -22,12 +24,34 @@ export function quorumResponded(ctx: Context, atMs: number): boolean {
   const hasResponded = (id: ReplicaId) => {
     if (id === ctx.identity.replica?.self) return true;
     const peer = ctx.health.get(id);
-    // A peer that is receiving a snapshot responds, but does not vote.
-    return (
-      peer !== undefined && !isReceivingSnapshot(peer) && atMs - (peer.lastSeenMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs
-    );
+    return peer !== undefined && canVote(ctx, peer, atMs) && atMs - (peer.lastSeenMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs;
   };
   return link.voters.filter(hasResponded).length >= thresholds(link.voters.length).slow;
+}
+
+/** Whether the log here was truncated past the peer, as of its last sync. */
+export function isLeftBehind({ identity, progress }: Context, { epoch, sync }: Peer): boolean {
+  // Within one epoch, the floor can only seem to have passed it, if another process has had a later sync.
+  return sync !== null && epoch < (identity.replica?.epoch ?? 0) && !frontierWithin(progress.globalFloor, sync.executed);
+}
+
+/**
+ * A peer that receives a snapshot, or was left behind, responds but does not vote (TRUNCATION step 6). Just after an epoch has ended, a
+ * healthy peer can seem left behind until its next heartbeat, so that takes effect only after `quorumLostMs`.
+ */
+export function canVote(ctx: Context, peer: Peer, atMs: number): boolean {
+  if (isReceivingSnapshot(peer)) return false;
+  return !isLeftBehind(ctx, peer) || atMs - (peer.withinLogMs ?? Number.NEGATIVE_INFINITY) < ctx.limits.quorumLostMs;
+}
+
+/** Why no quorum is reachable, for the readiness report. */
+export function quorumProblem(ctx: Context): string {
+  const voters = currentLink(ctx)?.voters ?? [];
+  const reached = voters.filter((id) => !suspected(ctx, id));
+  const peers = reached.flatMap((id) => (id === ctx.identity.replica?.self ? [] : (ctx.health.get(id) ?? [])));
+  const behind = peers.filter((peer) => !canVote(ctx, peer, ctx.clock.monotonicMs())).length;
+  const problem = `only ${reached.length} of ${voters.length} voters can be reached`;
+  return behind === 0 ? problem : `${problem}, and ${behind} of them must catch up or resync before voting`;
 }
 
 /** The error for a request that is refused before anything is proposed, because no quorum is reachable. */

@@ -7,7 +7,7 @@ import { instanceId } from "../../protocol/ids.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
 import { type Context, currentLink, type Readiness, respondedSince } from "./context.ts";
-import { isReceivingSnapshot } from "./identity-cache.ts";
+import { canVote } from "./reachable.ts";
 
 type CatchUp = {
   /** Replies to earlier syncs are stale. After a pause they may still be in a socket's buffer. */
@@ -80,13 +80,13 @@ function wasSuspended({ clock, limits }: Context, state: State): boolean {
 }
 
 /** The latest time that `timeOf` reaches for a slow quorum, this replica included. */
-function quorumTimeMs(ctx: Context, timeOf: (id: ReplicaId) => number | null | undefined): number {
+export function quorumTimeMs(ctx: Context, timeOf: (id: ReplicaId) => number | null | undefined): number {
   const link = currentLink(ctx);
   if (link === null) return -Infinity;
   const times = link.voters.flatMap((id) => {
     if (id === ctx.identity.replica?.self) return ctx.clock.monotonicMs();
     const peer = ctx.health.get(id);
-    return peer === undefined || isReceivingSnapshot(peer) ? [] : (timeOf(id) ?? []);
+    return peer === undefined || !canVote(ctx, peer, ctx.clock.monotonicMs()) ? [] : (timeOf(id) ?? []);
   });
   return times.sort((a, b) => b - a)[thresholds(link.voters.length).slow - 1] ?? -Infinity;
 }

@@ -146,20 +146,17 @@ function isStillIn(tx: Transaction, epoch: Epoch): boolean {
 
 /** Steps 9 to 11: resolves once all of K is executed here. False: another process has entered the next epoch, or this one stops. */
 async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<boolean> {
-  let missing = "";
-  let sinceMs = 0;
+  const isStalled = createStallTimer(ctx);
   while (!ctx.stop.signal.aborted) {
     ctx.failpoint?.("before drain");
     await commitNopsOutsideK(ctx);
     const state = await ctx.store.transact((tx) => (isStillIn(tx, epoch) ? canActivate(tx, ctx.identity.chain) : null));
     if (state === null) return false;
     if (state.kind === "ready") return true;
-    const now = ctx.clock.monotonicMs();
     const ahead = peersAhead(ctx, epoch);
     // `state.ids` has only the first missing instances. So a new change shows progress, too.
-    const left = ahead.length === 0 ? "" : `${state.ids[0]} ${state.ids.length} ${await ctx.store.lastChange()}`;
-    if (left !== missing || left === "") [missing, sinceMs] = [left, now];
-    const isLeftBehind = now - sinceMs >= ctx.limits.leftBehindMs && parts.fetcher.isGone(epoch, state.ids);
+    const left = ahead.length === 0 ? null : `${state.ids[0]} ${state.ids.length} ${await ctx.store.lastChange()}`;
+    const isLeftBehind = isStalled(left) && parts.fetcher.isGone(epoch, state.ids);
     // Corrupt records cannot even be deleted. This replica then stays in its epoch, and its report says what to do.
     if (isLeftBehind && ctx.votingGuard.corruption() === null) await parts.resync.discardLeftBehind(epoch, ahead);
     else await parts.drainStep(state.ids);
@@ -170,6 +167,28 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
     await loadIdentity(ctx);
   }
   return false;
+}
+
+/**
+ * Times a drain that makes no progress (step 10c). `left` describes what it lacks, and is null while no source is reachable. That only
+ * pauses the timer, or a flapping link would prevent the resync for ever.
+ */
+function createStallTimer({ clock, limits }: Context): (left: string | null) => boolean {
+  let missing = "";
+  let stalledMs = 0;
+  let checkedMs: number | null = null;
+  return (left) => {
+    if (left === null) {
+      // When a partition heals, the peer that still has the instances may not be the first to respond.
+      stalledMs = Math.max(0, Math.min(stalledMs, limits.leftBehindMs - limits.suspectMs));
+      checkedMs = null;
+      return false;
+    }
+    const nowMs = clock.monotonicMs();
+    stalledMs = left === missing ? stalledMs + nowMs - (checkedMs ?? nowMs) : 0;
+    [missing, checkedMs] = [left, nowMs];
+    return stalledMs >= limits.leftBehindMs;
+  };
 }
 
 type Comparison = { readonly epoch: Epoch; readonly copiedIn: Epoch | 0; readonly digest: string; readonly digestCall: EndDigestCall };

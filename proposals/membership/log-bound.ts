@@ -4,10 +4,12 @@ import { boundsLog, truncate } from "../../protocol/truncation.ts";
 import type { Epoch, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import type { LogReport } from "../api.ts";
 import { allOpen, applyStep, type Context, currentLink, suspected } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { about } from "../core/log-subject.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { refreshProgress } from "../execution/progress.ts";
 import type { StoreSpace } from "../ports.ts";
+import { createReportExchange } from "../sync/reports.ts";
 import { createRetainedLog, type RetainedLog, storedBytes } from "../sync/retained-log.ts";
 import { endEpoch } from "./reconfigure.ts";
 
@@ -36,6 +38,8 @@ type State = {
 export function createLogBound(ctx: Context): LogBound {
   const retained = createRetainedLog(ctx);
   const state: State = { retained, boundBytes: ctx.limits.logBytesMax, spaceReadMs: -Infinity, over: null, backlog: null };
+  const exchangeReports = createReportExchange(ctx);
+  let ownBytes = state.boundBytes;
   const isBounded = (): boolean => boundsLog(ctx.identity.chain.at(-1));
   return {
     report: () => ({ retainedBytes: retained.bytes(), boundBytes: isBounded() ? state.boundBytes : null }),
@@ -45,9 +49,11 @@ export function createLogBound(ctx: Context): LogBound {
       if (!isBounded()) return;
       const nowMs = ctx.clock.monotonicMs();
       if (retained.bytes() > 0 || nowMs - state.spaceReadMs >= IDLE_SPACE_MS) {
-        state.boundBytes = boundOf(ctx, await ctx.store.space(), retained.bytes());
+        ownBytes = boundOf(ctx, await ctx.store.space(), retained.bytes());
         state.spaceReadMs = nowMs;
       }
+      await exchangeReports(retained.bytes() > 0).catch(stopOrLog(ctx, "the reports of the members could not be stored"));
+      state.boundBytes = Math.min(ownBytes, boundForVoters(ctx, retained));
       await measureBacklog(ctx, state);
       if (retained.bytes() > state.boundBytes) await freeLog(ctx, state);
       else state.over = null;
@@ -62,6 +68,12 @@ function boundOf({ store, limits }: Context, { usedBytes, capacityBytes }: Store
   const otherBytes = usedBytes === null || store.database === "PostgreSQL" ? 0 : usedBytes - retainedBytes;
   const roomBytes = SHARE.usable * capacityBytes - otherBytes;
   return Math.floor(Math.max(SHARE.least * capacityBytes, Math.min(SHARE.most * capacityBytes, roomBytes / 2)));
+}
+
+/** The log that the smallest voter can store when it returns, but at least that of the last minute (step 2a). */
+function boundForVoters({ identity, health }: Context, retained: RetainedLog): number {
+  const capacities = (identity.chain.at(-1)?.voters ?? []).map((id) => health.get(id)?.capacityBytes || Infinity);
+  return Math.max(Math.floor(SHARE.most * Math.min(...capacities)), retained.recentBytes());
 }
 
 async function freeLog(ctx: Context, state: State): Promise<void> {

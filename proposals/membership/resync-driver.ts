@@ -1,5 +1,6 @@
 /** Runs the snapshot transfer of a member that was left behind, in one of its servers and without Temporal (TRUNCATION step 6). */
 
+import { isStorageFull } from "../../protocol/errors.ts";
 import type { ReplicaId, ResyncTransfer } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
@@ -12,14 +13,16 @@ import { peersAhead } from "./resync-sources.ts";
 /** A failing source is retried for as long as the transfer has run, within these bounds, since another source starts from nothing. */
 const SOURCE_TIMEOUT_MS = { least: 2_000, most: 60_000 };
 const RETRY_MS = 500;
+/** The exponential backoff after a snapshot did not fit, since each attempt deletes and downloads all data. */
+const FULL_BACKOFF_MS = { first: 5_000, most: 300_000 };
 
 /** `failures` counts the transfers that each source has failed. `startMs` is when this process began or took over the current one. */
-type Driver = { readonly learner: Learner; readonly failures: Map<ReplicaId, number>; startMs: number | null };
+type Driver = { readonly learner: Learner; readonly failures: Map<ReplicaId, number>; startMs: number | null; backoffMs: number };
 
-type Outcome = { readonly kind: "complete" } | { readonly kind: "paused" } | { readonly kind: "failed"; readonly problem: string };
+type Outcome = { readonly kind: "complete" } | { readonly kind: "paused" } | { readonly kind: "failed" | "full"; readonly problem: string };
 
 export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): () => Promise<void> {
-  const driver: Driver = { learner: createLearner(ctx, ctx.processName), failures: new Map(), startMs: null };
+  const driver: Driver = { learner: createLearner(ctx, ctx.processName), failures: new Map(), startMs: null, backoffMs: 0 };
   return async () => {
     if (!isReceivingSnapshot(ctx.identity.replica)) return;
     const discarded = (await ctx.store.read("ends", [""]))[0]?.differed ?? null;
@@ -40,14 +43,30 @@ export function createResyncStep(ctx: Context, resync: Pick<Resync, "report">): 
     driver.startMs = null;
     if (outcome.kind === "complete") {
       driver.failures.clear();
+      driver.backoffMs = 0;
       log.info({}, "the snapshot is complete: this datacenter serves once it has caught up");
       return resync.report(discarded);
     }
     log.warn({}, `the snapshot transfer from datacenter ${source} failed, and starts again: ${outcome.problem}`);
     driver.failures.set(source, (driver.failures.get(source) ?? 0) + 1);
+    if (outcome.kind === "full" && (await awaitSpace(ctx, driver))) return;
     // The claim is released too, since another server may reach a source that this one cannot.
     await update(ctx, () => ({ driver: "", source: 0, cursor: "" }));
   };
+}
+
+/**
+ * Backs off while it holds the claim, so that no other server starts again meanwhile.
+ * @returns whether the transfer keeps its pages, because the capacity has changed or this process stops
+ */
+async function awaitSpace({ store, clock, limits, stop }: Context, driver: Driver): Promise<boolean> {
+  driver.backoffMs = Math.min(FULL_BACKOFF_MS.most, Math.max(FULL_BACKOFF_MS.first, 2 * driver.backoffMs));
+  const { capacityBytes } = await store.space();
+  for (const untilMs = clock.monotonicMs() + driver.backoffMs; clock.monotonicMs() < untilMs; ) {
+    await clock.sleep(limits.logCheckMs, stop.signal);
+    if (stop.signal.aborted || (await store.space()).capacityBytes !== capacityBytes) return true;
+  }
+  return false;
 }
 
 /** The reachable members that have executed all of the discarded epoch, the best source first. */
@@ -96,7 +115,7 @@ async function transfer(ctx: Context, driver: Driver, { source, from, discarded 
       failingSinceMs ??= nowMs;
       const ranMs = cursor === "" ? 0 : failingSinceMs - startMs;
       if (nowMs - failingSinceMs >= Math.min(SOURCE_TIMEOUT_MS.most, Math.max(SOURCE_TIMEOUT_MS.least, ranMs)))
-        return { kind: "failed", problem: (error as Error).message };
+        return { kind: isStorageFull(error) ? "full" : "failed", problem: (error as Error).message };
       await ctx.clock.sleep(RETRY_MS, ctx.stop.signal);
     }
   }

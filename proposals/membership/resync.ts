@@ -17,12 +17,17 @@ import type { Transaction } from "../ports.ts";
 import { reportStatus } from "./report-status.ts";
 import { allocateTransferId } from "./transfer-state.ts";
 
+/** The readiness problem during a resync. Released commands recognise it by "this replica is learning". */
+export const RESYNCING = "this replica is learning: it has discarded its data, and serves again once it has resynced from a snapshot";
+
 /** Each method is documented at the function that implements it. */
 export type Resync = {
   discardDiverged(differing: Differing): Promise<void>;
   discardLeftBehind(epoch: Epoch, from: readonly ReplicaId[]): Promise<void>;
   requestSnapshot(): Promise<void>;
   report(discarded: Discarded): void;
+  /** Tells a resync from the first snapshot of a new member. Another process's discard shows after the next heartbeat. */
+  isRunning(): boolean;
 };
 
 type Discarded = NonNullable<EndsRecord["differed"]>;
@@ -37,6 +42,7 @@ export function createResync(ctx: Context): Resync {
     discardLeftBehind: (epoch, from) => discardLeftBehind(ctx, requested, epoch, from),
     requestSnapshot: () => requestSnapshot(ctx, requested),
     report: (discarded) => report(ctx, discarded),
+    isRunning: () => requested.atMs !== null && isReceivingSnapshot(ctx.identity.replica),
   };
 }
 
@@ -108,6 +114,8 @@ async function requestSnapshot(ctx: Context, requested: Requested): Promise<void
   if (!isReceivingSnapshot(ctx.identity.replica)) return;
   const [ends] = await ctx.store.read("ends", [""]);
   const differed = ends?.differed ?? null;
+  // The store may have been emptied since an earlier resync.
+  if (differed === null) requested.atMs = null;
   const now = ctx.clock.monotonicMs();
   if (differed === null || (requested.atMs !== null && now - requested.atMs < ctx.limits.resyncEveryMs)) return;
   requested.atMs = now;

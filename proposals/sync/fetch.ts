@@ -4,10 +4,13 @@
  */
 
 import { stepAcceptor } from "../../protocol/acceptor.ts";
-import { covers } from "../../protocol/frontier.ts";
+import { linkOf } from "../../protocol/chain.ts";
+import { covers, frontierSlot } from "../../protocol/frontier.ts";
 import { ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import type { CommittedInstance, SlotRange } from "../../protocol/messages.ts";
+import { thresholds } from "../../protocol/quorum.ts";
+import { boundary } from "../../protocol/settled.ts";
 import type { Epoch, InstanceId, ReplicaId } from "../../protocol/types.ts";
 import { earlierFirst } from "../../protocol/value.ts";
 import { instanceWeight } from "../../protocol/wire/weight.ts";
@@ -16,7 +19,7 @@ import { undecided } from "../core/read-instances.ts";
 import { roundTripMs } from "../core/round-trips.ts";
 import { afterCommit, execute, executeBlockedOn, floorTops, tryMany } from "../execution/execute.ts";
 import { shareOf, touchedBy } from "../execution/touched.ts";
-import type { RecordRef } from "../ports.ts";
+import type { RecordRef, SpacePriority } from "../ports.ts";
 
 /** The size of the first page requested from a peer. It is small, because each instance may have the maximum size. */
 const FIRST_COUNT = 2;
@@ -192,8 +195,10 @@ function seenIn(requested: readonly InstanceId[], page: readonly CommittedInstan
 }
 
 /** Whether it is committed here: executed, or waiting for another one or for its epoch. If it waits for itself, it is not committed yet. */
-export function isCommittedHere({ executed, blocked }: Context, id: InstanceId): boolean {
-  return executed.has(id) || (blocked.by.get(id) ?? id) !== id || blocked.later.has(id);
+export function isCommittedHere({ executed, blocked, identity }: Context, id: InstanceId): boolean {
+  // Once its epoch has begun, only the store knows: a resync may have deleted the Commit (TRUNCATION step 6a).
+  const awaitsEpoch = (blocked.later.get(id) ?? 0) > (identity.replica?.epoch ?? 0);
+  return executed.has(id) || (blocked.by.get(id) ?? id) !== id || awaitsEpoch;
 }
 
 /** Whether the instance was requested from another peer that has it and may still reply. */
@@ -266,6 +271,7 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
     const touched = firstTouched(ordered, ctx.limits);
     const batch = ordered.splice(0, touched.length);
     const ids = batch.map(({ id }) => id);
+    const options = { priority: () => priorityOfFetch(ctx, ids) };
     const transaction = ctx.store.transact((tx) => {
       tx.need(() => [...touched.flat(), ...batch.flatMap(({ deps }) => floorTops(ctx, deps.floor))]);
       let written = 0;
@@ -275,7 +281,7 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
         if (writes.length > 0) written++;
       }
       return { results: tryMany(ctx, tx, ids), written };
-    });
+    }, options);
     transaction.catch((error: unknown) => ctx.unexecuted.recordFailure(ids, error));
     const { results, written } = await transaction;
     newlyCommitted += written;
@@ -285,6 +291,18 @@ export async function commitPage(ctx: Context, page: readonly CommittedInstance[
     await executeBlockedOn(ctx, ...rest);
   }
   return newlyCommitted;
+}
+
+/** A full store takes the last instances of a closed epoch if the next one has no quorum without this voter (TRUNCATION step 8a). */
+function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriority {
+  const { chain, replica } = ctx.identity;
+  const next = replica === null ? null : linkOf(chain, replica.epoch + 1);
+  if (replica === null || next === null || !next.voters.includes(replica.self)) return "replication";
+  const ahead = next.voters.filter((id) => !suspected(ctx, id) && (ctx.health.get(id)?.epoch ?? 0) >= next.epoch);
+  const [end, executed] = [boundary(next.settled), ctx.executed.frontier()];
+  const left = next.settled.frontier.reduce((sum, [column, top]) => sum + Math.max(0, top - frontierSlot(executed, column)), 0);
+  const isNeeded = ahead.length < thresholds(next.voters.length).slow && ids.every((id) => covers(end, id));
+  return isNeeded && left <= ctx.limits.pageEntriesMax ? "essential" : "replication";
 }
 
 /** The records that each of the first instances touches, for as many instances as fit in one transaction. */

@@ -19,6 +19,8 @@ const SEGMENTS = 1_024;
 
 export type RetainedLog = {
   bytes(): number;
+  /** The log that became retained within `keepDecidedMs`, including what was truncated since. */
+  recentBytes(): number;
   measure(): Promise<void>;
 };
 
@@ -28,6 +30,7 @@ type Segment = { upTo: number; bytes: number };
 export function createRetainedLog(ctx: Context): RetainedLog {
   const columns = new Map<ReplicaId, Segment[]>();
   const prefixes: { readonly atMs: number; readonly executed: Frontier }[] = [];
+  let recent: { readonly atMs: number; readonly bytes: number }[] = [];
   const readGaps = createGapReader(ctx);
   const retained = (column: ReplicaId): Segment[] => {
     const floor = frontierSlot(ctx.progress.globalFloor, column);
@@ -36,16 +39,19 @@ export function createRetainedLog(ctx: Context): RetainedLog {
   const bytes = (): number => [...columns.keys()].flatMap(retained).reduce((sum, segment) => sum + segment.bytes, 0);
   return {
     bytes,
+    recentBytes: () => recent.reduce((sum, added) => sum + added.bytes, 0),
     async measure() {
       const nowMs = ctx.clock.monotonicMs();
       prefixes.push({ atMs: nowMs, executed: ctx.progress.executed });
       const overdue = prefixes.splice(0, prefixes.findLastIndex(({ atMs }) => nowMs - atMs >= ctx.limits.logLagMs) + 1).at(-1);
+      recent = recent.filter(({ atMs }) => nowMs - atMs < ctx.limits.keepDecidedMs);
       const segmentBytes = bytes() / SEGMENTS;
       for (const [column, top] of overdue?.executed ?? []) {
         const segments = retained(column);
         columns.set(column, segments);
         const after = segments.at(-1)?.upTo ?? frontierSlot(ctx.progress.globalFloor, column);
-        if (after < top) await extend(ctx, segments, { column, after, top, segmentBytes, gaps: await readGaps() });
+        if (after >= top) continue;
+        recent.push({ atMs: nowMs, bytes: await extend(ctx, segments, { column, after, top, segmentBytes, gaps: await readGaps() }) });
       }
     },
   };
@@ -59,15 +65,19 @@ type Scan = {
   readonly gaps: Gaps;
 };
 
-async function extend(ctx: Context, segments: Segment[], { column, after, top, segmentBytes, gaps }: Scan): Promise<void> {
+/** @returns the bytes that were added */
+async function extend(ctx: Context, segments: Segment[], { column, after, top, segmentBytes, gaps }: Scan): Promise<number> {
+  let added = 0;
   const from = Math.min(top, (gapAt(gaps, column, after + 1)?.to ?? after) + 1);
   for await (const [id, record] of readInstances(ctx, idsIn(column, from, Math.min(top, from + ctx.limits.logScanMax)))) {
-    if (ctx.stop.signal.aborted) return;
+    if (ctx.stop.signal.aborted) break;
     const last = segments.at(-1);
     const bytes = storedBytes(record);
     if (last === undefined || last.bytes > segmentBytes) segments.push({ upTo: slotOf(id), bytes });
     else [last.upTo, last.bytes] = [slotOf(id), last.bytes + bytes];
+    added += bytes;
   }
+  return added;
 }
 
 /** An estimate of the space that an instance takes in the store. */

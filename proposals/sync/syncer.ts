@@ -9,6 +9,8 @@ import type { Frontier, ReplicaId, Slot } from "../../protocol/types.ts";
 import { fetchChain } from "../core/chain.ts";
 import { type Context, replicationPeers } from "../core/context.ts";
 import { REMOVED, UNKNOWN } from "../core/health.ts";
+import { isReceivingSnapshot } from "../core/identity-cache.ts";
+import { isLeftBehind } from "../core/reachable.ts";
 import { readInstances } from "../core/read-instances.ts";
 import { PeerRefused } from "../ports.ts";
 import { within } from "../timers.ts";
@@ -95,6 +97,9 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     if (reply.kind !== "syncOk") return;
     const before = ctx.health.getOrAdd(peer).sync?.chainEpoch;
     ctx.health.recordSync(peer, reply);
+    const health = ctx.health.getOrAdd(peer);
+    // A snapshot ends within the log, and may end before the next heartbeat.
+    if (isReceivingSnapshot(health) || !isLeftBehind(ctx, health)) ctx.health.recordWithinLog(peer);
     ctx.readiness.recordSync(peer, startMs);
     state.medianClock.record(peer, reply.wallMs, roundTripMs);
     state.clockOffsets.record(peer, reply.wallMs, roundTripMs);
