@@ -95,6 +95,8 @@ export type ReplicaReport = {
   readonly frozen: boolean;
   /** Whether the cluster still waits for its founding members to vote, and so serves no client. */
   readonly forming: boolean;
+  /** Whether this member has discarded its data, and its new snapshot is not complete. */
+  readonly resyncing: boolean;
   /** Set if the store has no identity, but this process has received requests for a member. */
   readonly addressed?: Addressed | null;
   readonly voters: readonly ReplicaId[];

@@ -38,6 +38,7 @@ import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
 import type { Backoff } from "./sync/backoff.ts";
 import { BACKING_OFF, committedIn } from "./sync/catch-up.ts";
+import { handleReports, REPORTS_POSITION } from "./sync/reports.ts";
 import type { Syncer } from "./sync/syncer.ts";
 import { priorityOfMessage } from "./write/space-priority.ts";
 
@@ -183,6 +184,7 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
       assertSource(ctx);
       return handleSnapshotPage(ctx, request.cursor);
     case "snapshotChanges":
+      if (request.after === REPORTS_POSITION) return handleReports(ctx);
       assertSource(ctx);
       return handleChanges(ctx, request.after);
     default:

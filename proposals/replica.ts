@@ -4,7 +4,7 @@ import { isForming, isVoter } from "../protocol/chain.ts";
 import type { Problem, ProblemCode } from "../protocol/codes.ts";
 import { EpoxyError } from "../protocol/errors.ts";
 import { purgesTombstones } from "../protocol/format.ts";
-import { frontierSlot, frontierWithin } from "../protocol/frontier.ts";
+import { frontierSlot } from "../protocol/frontier.ts";
 import { instanceName, ownerOf, slotOf } from "../protocol/ids.ts";
 import { fixedLimits } from "../protocol/limits.ts";
 import { restoresOf } from "../protocol/members.ts";
@@ -22,7 +22,7 @@ import {
 } from "./core/context.ts";
 import { stopOrLog } from "./core/failures.ts";
 import { loadIdentity, ownStatus, requestHeader } from "./core/identity.ts";
-import { quorumReachable } from "./core/reachable.ts";
+import { isLeftBehind, quorumProblem, quorumReachable } from "./core/reachable.ts";
 import type { ProcessOptions } from "./create-context.ts";
 import { keepPrevious } from "./execution/previous.ts";
 import { readStore, startLoops, syncStep } from "./loops.ts";
@@ -30,6 +30,7 @@ import { formingProblem, onceFormed } from "./membership/formation.ts";
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
 import { coordinatorOf, expect, reportStatus } from "./membership/report-status.ts";
+import { RESYNCING } from "./membership/resync.ts";
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
@@ -142,7 +143,7 @@ function report(parts: Parts): ReplicaReport {
   const { replica, chain } = ctx.identity;
   const status = ownStatus(ctx);
   const quorum = quorumReachable(ctx);
-  const problems = problemsOf(ctx, status, quorum);
+  const problems = problemsOf(parts, status, quorum);
   const now = ctx.clock.monotonicMs();
   const open = parts.recovery.openInstances();
   return {
@@ -154,6 +155,7 @@ function report(parts: Parts): ReplicaReport {
     epoch: replica?.epoch ?? 0,
     frozen: replica?.frozen ?? false,
     forming: isForming(chain),
+    resyncing: parts.resync.isRunning(),
     addressed: addressedOf(ctx),
     voters: chain.at(-1)?.voters ?? [],
     members: membersOf(ctx),
@@ -175,9 +177,7 @@ function report(parts: Parts): ReplicaReport {
         epoch: peer?.epoch ?? 0,
         status: peer?.status ?? null,
         lag: lagOf(ctx, id),
-        // Within one epoch, the floor can only seem to have passed it, if another process has had a later sync.
-        isLeftBehind:
-          peer?.sync != null && peer.epoch < (replica?.epoch ?? 0) && !frontierWithin(ctx.progress.globalFloor, peer.sync.executed),
+        isLeftBehind: peer !== undefined && isLeftBehind(ctx, peer),
         clockAheadMs: parts.syncer.clockAheadMs(id),
       };
     }),
@@ -196,20 +196,17 @@ function report(parts: Parts): ReplicaReport {
   };
 }
 
-function problemsOf(ctx: Context, status: ReplicaReport["status"], quorum: boolean): Problem[] {
+function problemsOf({ ctx, resync }: Parts, status: ReplicaReport["status"], quorum: boolean): Problem[] {
   const { identity, votingGuard } = ctx;
   const problems: Problem[] = [];
   const add = (code: ProblemCode, message: string | null) => {
     if (message !== null) problems.push({ code, message });
   };
   if (status !== "active") {
-    add("notVoter", statusProblem(status));
+    add("notVoter", status === "learning" && resync.isRunning() ? RESYNCING : statusProblem(status));
     add("corrupt", votingGuard.corruption());
   } else add(suspensionCode(ctx), votingGuard.suspension());
-  if (problems.length === 0 && !quorum) {
-    const voters = currentLink(ctx)?.voters ?? [];
-    add("noQuorum", `only ${voters.filter((id) => !suspected(ctx, id)).length} of ${voters.length} voters can be reached`);
-  }
+  if (problems.length === 0 && !quorum) add("noQuorum", quorumProblem(ctx));
   const forming = isForming(identity.chain);
   const lag = whyNotServing(ctx) ?? (problems.length === 0 && !forming ? catchingUp(ctx) : null);
   add(ctx.isBackingOff() ? "backingOff" : "catchingUp", lag);

@@ -4,7 +4,7 @@ import { NO_PROGRESS } from "../../protocol/chain.ts";
 import { frontierSlot, frontierWithin, maxFrontier, minFrontier } from "../../protocol/frontier.ts";
 import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts";
 import type { Frontier, InstanceId, Progress, ReplicaId, Slot } from "../../protocol/types.ts";
-import { type Context, MEMBERS_KEY, replicationPeers } from "../core/context.ts";
+import { type Context, MEMBERS_KEY, replicationPeers, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { readInstances } from "../core/read-instances.ts";
 
@@ -90,6 +90,10 @@ async function scanFrom(ctx: Context, first: InstanceId): Promise<void> {
 function everywhere(ctx: Context, ownFloor: Frontier): Frontier {
   if (ctx.identity.members === null) return [];
   const floors: Frontier[] = [ownFloor];
-  for (const id of replicationPeers(ctx)) floors.push(ctx.health.get(id)?.sync?.advertisedFloor ?? []);
+  for (const id of replicationPeers(ctx)) {
+    const peer = ctx.health.get(id);
+    // Another member may have a later heartbeat of an unreachable one (TRUNCATION step 10).
+    floors.push((suspected(ctx, id) ? peer?.reported.floor : peer?.sync?.advertisedFloor) ?? []);
+  }
   return minFrontier(floors);
 }

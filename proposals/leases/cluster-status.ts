@@ -2,11 +2,11 @@
 import { isVoter } from "../../protocol/chain.ts";
 import { FIRST_FORMAT } from "../../protocol/format.ts";
 import { frontierWithin } from "../../protocol/frontier.ts";
-import { thresholds } from "../../protocol/quorum.ts";
 import type { Frontier, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
+import { quorumTimeMs } from "../core/readiness.ts";
 import { assertSnapshotComplete } from "../read/local.ts";
 import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
@@ -59,12 +59,7 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
       if (role() !== "voter" || isClosing(ctx) || ctx.votingGuard.suspension() !== null) return false;
       return quorumResponded(ctx, ctx.clock.monotonicMs()) && whyNotServing(ctx) === null;
     },
-    quorumSeenMs() {
-      const voters = currentLink(ctx)?.voters ?? [];
-      const self = ctx.identity.replica?.self;
-      const seenMs = voters.map((id) => (id === self ? ctx.clock.monotonicMs() : (ctx.health.get(id)?.lastSeenMs ?? -Infinity)));
-      return seenMs.sort((a, b) => b - a)[thresholds(voters.length).slow - 1] as number;
-    },
+    quorumSeenMs: () => quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs),
     turnMs(lease) {
       const reachable = (currentLink(ctx)?.voters ?? []).filter((id) => !suspected(ctx, id));
       const place = reachable.indexOf(ctx.identity.replica?.self as ReplicaId);

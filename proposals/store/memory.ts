@@ -288,7 +288,7 @@ function apply(disk: MemoryDisk, { puts, drops, open, state, tombstones, appends
   disk.digest = (disk.digest + digestDelta) % DIGEST_MODULUS;
 }
 
-function recordBytes(name: string, bytes: Uint8Array | undefined): number {
+export function recordBytes(name: string, bytes: Uint8Array | undefined): number {
   return bytes === undefined ? 0 : name.length + bytes.length + RECORD_OVERHEAD_BYTES;
 }
 

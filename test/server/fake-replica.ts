@@ -44,6 +44,7 @@ export function fakeReport(change: Partial<ReplicaReport> = {}): ReplicaReport {
     epoch: 2 as ReplicaReport["epoch"],
     frozen: false,
     forming: false,
+    resyncing: false,
     voters: [1, 2, 4] as ReplicaId[],
     members: { coordinator: 1 as ReplicaId, nextId: 6 as ReplicaId, members: [1, 2, 3, 4, 5].map(member), removed: [] },
     format: 1,
