@@ -29,7 +29,8 @@ async function serve(t: TestContext, report: Partial<ReplicaReport> = {}, deps: 
 const states: readonly (readonly [string, Partial<ReplicaReport>, readonly string[], readonly number[]])[] = [
   ["a voter", {}, [], [0, 0, 0]],
   ["a joining datacenter", joining, [], [0, 0, 1]],
-  ["a learner", { status: "learning", problems: ["this replica is learning"] }, [], [0, 0, 1]],
+  ["a learner", { status: "learning", voters: [], problems: ["this replica is learning"] }, [], [0, 0, 1]],
+  ["a voter without its data", { status: "learning", problems: ["this replica is learning"] }, [], [0, 1, 1]],
   ["the first voter of a forming cluster", { forming: true, problems: ["the cluster is forming"] }, [], [0, 0, 1]],
   ["a voter without a quorum", { problems: ["only 1 of 3 voters can be reached"] }, [], [0, 1, 1]],
   ["a removed datacenter", { status: "removed", problems: ["this replica was removed"] }, [], [0, 1, 1]],
@@ -55,6 +56,17 @@ test("/readyz names the store first, lists what it has excluded, and refuses onl
   assert.deepEqual([ready, excluded], [true, ["this replica is joining"]]);
   for (const query of ["exclude=store", "exclude=joining&exclude=store"])
     assert.equal((await app.inject(`/readyz?${query}`)).statusCode, 400);
+});
+
+test("/readyz tolerates a full store on request, and no other problem", async (t) => {
+  const problems = [{ code: "storeFull", message: "full" }];
+  const { app } = await serve(t, {}, { readyProblems: () => problems });
+  assert.equal((await app.inject("/readyz?exclude=joining")).statusCode, 503);
+  const { ready, excluded } = (await app.inject("/readyz?exclude=joining&tolerate=storeFull")).json();
+  assert.deepEqual([ready, excluded], [true, ["full"]]);
+  problems.push({ code: "storeUnsafe", message: "unsafe" });
+  assert.deepEqual((await app.inject("/readyz?tolerate=storeFull")).json().reasonCodes, ["storeUnsafe"]);
+  assert.deepEqual((await app.inject("/readyz?tolerate=storeUnsafe")).json().reasonCodes, ["storeFull", "storeUnsafe"]);
 });
 
 test("every given address is probed and explained", async (t) => {

@@ -19,8 +19,9 @@ livenessProbe:
   timeoutSeconds: 10
   failureThreshold: 6
 {{- /* A datacenter that has not joined is Ready, or `helm install --wait` would wait for the other releases. It responds with 503. */}}
+{{- /* So is one with a full store: equal stores fill together, and no region would have an endpoint for reads and lease renewals. */}}
 readinessProbe:
-  httpGet: { path: "/readyz?exclude=joining", port: api, scheme: HTTPS }
+  httpGet: { path: "/readyz?exclude=joining&tolerate=storeFull", port: api, scheme: HTTPS }
   periodSeconds: 2
   timeoutSeconds: 5
   failureThreshold: 3
