@@ -3,7 +3,7 @@ import type { ClusterResponse } from "../epoxy-client/src/core/types.ts";
 import { conditionOf } from "./condition.ts";
 import { coordinatorName } from "./describe-change.ts";
 import { type Finding, failure, finding, warning } from "./finding.ts";
-import { checkLag, checkLogBound, checkPurging, checkSpace } from "./growth-checks.ts";
+import { checkLag, checkLogBound, checkPurging, checkRoomForLog, checkSpace } from "./growth-checks.ts";
 import { type Advisory, type Health, hasStoreFault, namesByStore, reachesQuorum, WORKER_REMEDY } from "./member.ts";
 
 /** Whether to report what the servers know of these services, because they are not checked directly. */
@@ -26,6 +26,7 @@ export function clusterFindings(cluster: ClusterResponse, members: readonly Heal
     ...checkVersions(members),
     checkFormat(cluster, members),
     ...checkLogBound(cluster, members),
+    ...checkRoomForLog(members),
     ...checkTombstones(cluster),
     ...checkPurging(cluster, members),
     finding(

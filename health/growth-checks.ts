@@ -37,6 +37,27 @@ export function checkLogBound({ format = 1 }: ClusterResponse, members: readonly
   return [warnIf(true, "log", found, remedy)];
 }
 
+/** Servers lower their bound to the smallest voter's capacity, but not to its free space, and older builds do neither. */
+export function checkRoomForLog(members: readonly Health[]): Finding[] {
+  const voters = members.filter(({ votes }) => votes);
+  return voters.flatMap(({ id, name, space }) => {
+    if (space?.capacityBytes == null) return [];
+    // Its own log is part of the one that the others keep.
+    const freeBytes = Math.max(0, space.capacityBytes - space.usedBytes + (space.contents?.log ?? 0));
+    const larger = voters.find((other) => other.id !== id && (other.space?.logBoundBytes ?? 0) > freeBytes);
+    if (larger === undefined) return [];
+    const found = `${larger.name} keeps up to ${formatBytes(larger.space?.logBoundBytes ?? 0)} of log for a lagging member, but ${name} has room for ${formatBytes(freeBytes)}`;
+    return [
+      warnIf(
+        true,
+        `room for the log in ${name}`,
+        found,
+        `add capacity in ${name}, or its store can fill while it catches up after an outage`,
+      ),
+    ];
+  });
+}
+
 export function checkPurging({ deletedKeys, forgetsDeletedKeys }: ClusterResponse, members: readonly Health[]): Finding[] {
   if (deletedKeys == null || forgetsDeletedKeys === true) return [];
   const { count, bytes } = deletedKeys;

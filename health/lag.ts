@@ -88,6 +88,7 @@ export function describeLag(lag: Lag): string {
   const { state, instances, perSecond, doneShare, secondsLeft, secondsToBound } = lag;
   if (state === "leftBehind") return "the log no longer has what it lacks, so it will resync from a snapshot";
   if (state === "snapshot" && perSecond !== null && perSecond < 0) return "deleting its old data before it receives a snapshot";
+  if (state === "snapshot" && secondsLeft === 0) return "completing its snapshot with the latest changes and the end of the log";
   const parts = [
     state === "snapshot" && "receiving a snapshot",
     state === "catchingUp" && (isFallingBehind(lag) ? "not catching up" : "catching up"),

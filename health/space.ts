@@ -26,12 +26,15 @@ export type Space = {
   readonly contents: Contents | null;
   /** Set while the datacenter keeps log for a lagging member. */
   readonly retainedLog: RetainedLog | null;
+  readonly logBoundBytes: number | null;
 };
 
 export function spaceOf({ figures, contents = null, replication }: SpaceReport): Space | null {
   const { usedBytes = null, capacityBytes = null } = figures?.usage ?? {};
   const retainedLog = replication != null && replication.lagging.length > 0 ? replication.log : null;
-  return usedBytes === null ? null : { usedBytes, capacityBytes, contents, retainedLog };
+  return usedBytes === null
+    ? null
+    : { usedBytes, capacityBytes, contents, retainedLog, logBoundBytes: replication?.log.boundBytes ?? null };
 }
 
 /** "300 MiB of 1 GiB used (estimated: values 40 MiB, …)" */

@@ -309,6 +309,7 @@ test("with older servers, status shows an absent member's lag, and not that of a
   assert.deepEqual(stderr.match(/.*behind.*/g), ["dc-3: 700 instances behind"]);
 });
 
+const withBound = (boundMiB: number): Datacenter => using(100, { replication: { lagging: [], log: { boundBytes: boundMiB * MiB } } });
 const many = { count: 100_000, bytes: 15e6 };
 for (const [what, datacenters, cluster, warnings] of [
   ["an unbounded log", [up, up], { format: 8 }, ["log"]],
@@ -318,6 +319,7 @@ for (const [what, datacenters, cluster, warnings] of [
   ["large tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 60 * MiB } }, ["purging"]],
   ["few tombstones", [using(100)], { deletedKeys: { count: 30_000, bytes: 4 * MiB } }, []],
   ["tombstones that are purged", [up], { deletedKeys: many, forgetsDeletedKeys: true }, []],
+  ["a bound of the log that another voter has no room for", [withBound(4_096), withBound(256)], {}, ["room for the log in dc-2"]],
   ["a filling store", [using(900)], {}, ["datacenter 1 (dc-1) space"]],
 ] as const)
   test(`doctor ${warnings.length > 0 ? "warns" : "does not warn"} of ${what}, and the exit codes stay 0`, async (t) => {
@@ -325,6 +327,12 @@ for (const [what, datacenters, cluster, warnings] of [
     const { code, stdout } = await run("doctor");
     assert.deepEqual([code, (await run("status", "--check")).code, stdout.match(/(?<=^warn\t)[^\t]*/gm) ?? []], [0, 0, warnings]);
   });
+
+test("a snapshot that has all its records is shown as completing, without a percentage", async (t) => {
+  const reporting = (snapshot) => ({ own: { replication: { lagging: [], log: {}, records: 9, snapshot } } });
+  const { stderr } = await (await serve(t, [reporting(null), reporting({ recordsPerSecond: 3 })]))("status");
+  assert.match(stderr, /dc-2: completing its snapshot with the latest changes and the end of the log\n/);
+});
 
 test("a voter that was left behind adds no fault tolerance until it is in the newest epoch", async (t) => {
   const log = { retainedBytes: 0, boundBytes: MiB, bytesPerSecond: null, secondsLeft: null };
