@@ -27,6 +27,8 @@ const GROUPS = {
   members: ["add", "remove", "replace", "learner", "turn", "swap", "newer format", "lost meanwhile", "lost while frozen"],
   outage: [
     "limited capacity",
+    "a survivor is away at the return",
+    "Commit deleted by a resync",
     "epoch ended",
     "outlasts the bound",
     "it crashes during the resync",

@@ -1,4 +1,5 @@
 /** Outages that outlast the bound of the log, on stores of limited capacity, with a second fault during the resync (spec/TRUNCATION.md). */
+import { recordBytes } from "../proposals/store/memory.ts";
 import { frontierWithin } from "../protocol/frontier.ts";
 import { running, type SimDatacenter } from "./datacenter.ts";
 import { type FaultDeps, hold } from "./faults.ts";
@@ -7,41 +8,64 @@ import type { Rng } from "./random.ts";
 import { pause } from "./world.ts";
 
 export type Outage = {
-  /** The free space of each store when the faults begin. Null: the capacity is unknown, and `boundBytes` applies. */
-  readonly freeBytes: number | null;
+  /** The room for log in each store, by datacenter number. Null: the capacity is unknown, and `boundBytes` applies during the outage. */
+  readonly freeBytes: readonly (number | null)[];
   readonly boundBytes: number;
 };
 
 const POLL_MS = 20;
 const AWAY_MS_MAX = 12_000;
 const RETURN_MS_MAX = 8_000;
+const RESIZE_EVERY_MS = 500;
+/** Datacenters that join later repeat the draws. */
+const STORES_DRAWN = 7;
 const SECOND_FAULTS = ["it crashes", "it is partitioned", "a peer crashes", "a peer is partitioned"] as const;
 
 export function drawOutage(rng: Rng): Outage {
-  return { freeBytes: rng.pick([null, 16_000, 32_000, 64_000]), boundBytes: rng.pick([2_000, 8_000]) };
+  const freeBytes = Array.from({ length: STORES_DRAWN }, () => rng.pick([null, 16_000, 32_000, 64_000, 1_000_000]));
+  return { freeBytes, boundBytes: rng.pick([2_000, 8_000]) };
 }
 
 type Deps = Omit<FaultDeps, "faults">;
 
-/** Resolves when the outage is over. The stores then have room again, because the workload's data alone may have filled them. */
+/** Resolves when the outage is over. The stores keep their unequal capacities until the run ends. */
 export async function runOutage(deps: Deps, { freeBytes, boundBytes }: Outage): Promise<void> {
   const { world, cluster, ledger } = deps;
   const rng = world.rng.fork("outage");
   const { logBytesMax } = world.limits;
   Object.assign(world.limits, { logBytesMax: boundBytes });
-  if (freeBytes !== null) {
-    world.coverage.count("outage", "limited capacity");
-    for (const { disk } of cluster.datacenters) disk.capacityBytes = disk.recordsBytes + disk.changesBytes + freeBytes;
-  }
+  void limitCapacities(deps, freeBytes);
+  if (cluster.datacenters.some(({ disk }) => disk.capacityBytes !== null)) world.coverage.count("outage", "limited capacity");
   await pause(world, rng.next() * 1_000);
   const absent = rng.pick(cluster.datacenters);
   const mirror = ledger.mirrors.get(absent.number) as Mirror;
   if (await stayAway(deps, mirror)) {
     world.coverage.count("outage", "outlasts the bound");
+    if (rng.chance(0.3)) {
+      world.coverage.count("outage", "a survivor is away at the return");
+      hold(deps, rng.pick(cluster.datacenters.filter((other) => other !== absent)), RETURN_MS_MAX);
+    }
     if (await until(deps, RETURN_MS_MAX, () => mirror.progress === null)) await secondFault(deps, rng, mirror);
   }
   Object.assign(world.limits, { logBytesMax });
-  for (const { disk } of cluster.datacenters) disk.capacityBytes = null;
+}
+
+/** A store must have room for the data, so the capacities grow with the workload's data. They never grow with the log. */
+async function limitCapacities({ world, cluster }: Deps, freeBytes: Outage["freeBytes"]): Promise<void> {
+  for (let dataBytes = 0; world.violation === null; await pause(world, RESIZE_EVERY_MS)) {
+    dataBytes = Math.max(dataBytes, ...cluster.datacenters.map(dataBytesOf));
+    for (const { number, disk } of cluster.datacenters) {
+      const free = freeBytes[(number - 1) % freeBytes.length] ?? null;
+      disk.capacityBytes = free === null ? null : dataBytes + free;
+    }
+  }
+}
+
+/** Everything but the instances and the conflict index. */
+function dataBytesOf({ disk }: SimDatacenter): number {
+  let bytes = disk.recordsBytes + disk.changesBytes;
+  for (const [name, record] of disk.records) if (name.startsWith("i:") || name.startsWith("x:")) bytes -= recordBytes(name, record);
+  return bytes;
 }
 
 /** Isolates the member until all others have pruned what it lacks. @returns false if they did not in time */

@@ -24,7 +24,9 @@ export function checkInstance(
 ): void {
   const name = instanceName(id);
   if (after === null) {
-    if (!covers(mirror.floor, id)) broken(ledger, mirror, "prune", `${name} was dropped above the global floor`, [id]);
+    // A resync also deletes the Commits of epochs that this replica never activated (TRUNCATION 6a).
+    const isBacklog = mirror.progress === null && before?.phase === "committed" && before.epoch > mirror.activated;
+    if (!covers(mirror.floor, id) && !isBacklog) broken(ledger, mirror, "prune", `${name} was dropped above the global floor`, [id]);
     return;
   }
   checkBallots(ledger, mirror, before, after);

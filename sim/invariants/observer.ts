@@ -4,6 +4,7 @@ import { REPLACED } from "../../proposals/store/attempt.ts";
 import type { BatchTransaction } from "../../proposals/store/backend.ts";
 import { compareBallots } from "../../protocol/ballot.ts";
 import { isVoter } from "../../protocol/chain.ts";
+import { footprints } from "../../protocol/conflict.ts";
 import { sameDeps } from "../../protocol/deps.ts";
 import { covers, frontierSlot, frontierWithin, maxFrontier } from "../../protocol/frontier.ts";
 import { instanceName, parseInstanceName } from "../../protocol/ids.ts";
@@ -127,17 +128,23 @@ function readTransaction(ledger: Ledger, mirror: Mirror, { puts, drops, appends 
     else if (kind === "replica") takeReplica(ledger, mirror, record as ReplicaState);
     else if (kind === "chain") takeChain(ledger, mirror, record as ChainRecord);
     else if (kind === "progress") hasSnapshot = takeProgress(ledger, mirror, record as Progress | null) || hasSnapshot;
+    else if (kind === "resync") takeResync(ledger, mirror, record as Records["resync"]);
     else if (kind === "ends") takeEnds(ledger, mirror, record as EndsRecord);
     else if (kind === "row") takeIdempotencyRecord(ledger, mirror, name.slice(2), record as IdempotencyRecord | null);
     else if (kind === "value") takeKey(ledger, mirror, name.slice(2), record as KeyState | null);
   };
+  // A record that a resync deletes leaves the index in the same transaction.
+  const dropped = mirror.progress === null ? drops.filter((name) => kindOf(name) === "instance") : [];
+  const records = dropped.flatMap((name) => mirror.instances.get(parseInstanceName(name.slice(2)) as InstanceId) ?? []);
+  for (const name of dropped) take(name, null);
   // Process a page before the index whose entries moved to it.
   const ordered = [...puts].sort((a, b) => Number(isPage(b.name)) - Number(isPage(a.name)));
   for (const { name, bytes } of ordered) {
     const kind = kindOf(name);
     take(name, codec.decode({ kind, name }, bytes).record);
   }
-  for (const name of drops) take(name, null);
+  for (const name of drops) if (!dropped.includes(name)) take(name, null);
+  for (const record of records) checkUnregistered(ledger, mirror, record);
   if (puts.some(({ name }) => name[0] === "v")) mirror.onKeys();
   for (const { id, payload } of known) checkIndexed(ledger, mirror, id, payload);
   if (hasSnapshot) placeSnapshot(ledger, mirror);
@@ -188,9 +195,24 @@ function takeIndex(ledger: Ledger, mirror: Mirror, footprint: Footprint, after: 
   mirror.index.set(footprint, after ?? { entries: [] });
   const left = indexed(mirror, footprint);
   for (const { id } of before) {
-    if (!left.has(id) && !covers(floor, id))
+    if (!left.has(id) && !covers(floor, id) && mirror.instances.has(id))
       broken(ledger, mirror, "I20", `${instanceName(id)} left the index of ${footprint} above the global floor`, [id]);
   }
+}
+
+function checkUnregistered(ledger: Ledger, mirror: Mirror, record: InstanceRecord): void {
+  const [{ id }, payload] = [record, payloadOf(record)];
+  if (payload === null || covers(mirror.floor, id)) return;
+  ledger.world.coverage.count("outage", "Commit deleted by a resync");
+  for (const footprint of footprints(payload).keys())
+    if (indexed(mirror, footprint).has(id)) broken(ledger, mirror, "I20", `${instanceName(id)} is in the index without a record`, [id]);
+}
+
+/** TRUNCATION step 6a: the floor of discarded data passes only epochs that a slow quorum has left. */
+function takeResync(ledger: Ledger, mirror: Mirror, { discarded: { globalFloor } }: Records["resync"]): void {
+  if (!frontierWithin(globalFloor, maxFrontier([mirror.floor, liveFrontier(ledger, mirror.chain.filter(boundsLog))])))
+    broken(ledger, mirror, "floor", `a resync raised the floor to ${short(globalFloor)} without a quorum in a later epoch`, []);
+  mirror.floor = maxFrontier([mirror.floor, globalFloor]);
 }
 
 /** I16: a voter keeps its promises of an epoch until everything settled in that epoch is executed somewhere. */
@@ -281,6 +303,11 @@ function truncatable(ledger: Ledger, { chain, replica, progress }: Mirror): Fron
   const links = chain.slice(0, replica?.epoch ?? 0).filter(boundsLog);
   if (replica === null || links.length === 0) return [];
   if (!isVoter(chain, replica.epoch, replica.self)) return progress?.executed ?? [];
+  return liveFrontier(ledger, links);
+}
+
+/** The frontier of K in the newest of these links that a slow quorum has activated. */
+function liveFrontier(ledger: Ledger, links: readonly ChainLink[]): Frontier {
   const mirrors = [...ledger.mirrors.values()];
   const isLive = ({ epoch, voters }: ChainLink) =>
     mirrors.filter((other) => voters.includes(nameOf(other)) && other.activated >= epoch).length >= thresholds(voters.length).slow;
