@@ -95,7 +95,8 @@ for (const [how, writer, prepare] of [
     const cluster = await thirdIsAway(t);
     await truncate(cluster, { at: writer });
     await write(cluster, 1.5 * MB, { at: writer });
-    await virtualClock.sleep(5_000);
+    await until("the log is retained", () => cluster.replica(2).report().log.retainedBytes > 1.5 * MB);
+    await virtualClock.sleep(2_000);
     await cluster.propose(writer, set("last", "1"));
     await virtualClock.sleep(100);
     await cluster.process(1).kill();

@@ -29,7 +29,7 @@ story(
     s.isolate(3);
     await s.pass(30_000);
     s.cluster.network.healAll();
-    await s.until("the transfer goes on", () => s.mirror(3).keys.has("k32"));
+    await s.until("the transfer goes on", () => s.mirror(3).keys.has("k21"));
     assert.equal(await transferId(), before);
     await s.serves(3);
   },

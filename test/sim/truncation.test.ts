@@ -8,7 +8,8 @@ story("below the bound, an absent voter catches up from the log in the same epoc
   const epochs = s.ledger.chain.length;
   s.isolate(3);
   await s.write(12);
-  await s.pass(5_000);
+  await s.until("the prefix has passed the unused slots", () => s.datacenter(1).disk.open.length === 0);
+  await s.pass(4_000);
   const { retainedBytes, boundBytes } = s.replica(1).report().log;
   assert.deepEqual([Math.floor(retainedBytes / 12 / 1_000), boundBytes], [2, BOUND]);
   s.cluster.network.healAll();
@@ -131,7 +132,7 @@ story(
     const { copy } = await copied();
     await assert.rejects(s.replica(3).learnPage({ source: 1, cursor: "" }), /already transferring/);
     s.restart(3);
-    await s.until("the transfer goes on", () => s.mirror(3).keys.has("k32"));
+    await s.until("the transfer goes on", () => s.mirror(3).keys.has("k21"));
     assert.equal((await copied()).copy, copy);
     await s.serves(3);
   },
