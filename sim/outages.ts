@@ -22,7 +22,7 @@ const STORES_DRAWN = 7;
 const SECOND_FAULTS = ["it crashes", "it is partitioned", "a peer crashes", "a peer is partitioned"] as const;
 
 export function drawOutage(rng: Rng): Outage {
-  const freeBytes = Array.from({ length: STORES_DRAWN }, () => rng.pick([null, 16_000, 32_000, 64_000, 1_000_000]));
+  const freeBytes = Array.from({ length: STORES_DRAWN }, () => rng.pick([null, 8_000, 16_000, 32_000, 1_000_000]));
   return { freeBytes, boundBytes: rng.pick([2_000, 8_000]) };
 }
 

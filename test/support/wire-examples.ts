@@ -375,11 +375,7 @@ export const recordExamples: { readonly [K in keyof Records]: readonly Records[K
   disk: [{ incarnation: digits16 }],
   ends: [
     { copiedIn: 0, differed: null, ends: [] },
-    {
-      copiedIn: 3 as Epoch,
-      differed: { epoch: 3 as Epoch, from: [1 as ReplicaId, 2 as ReplicaId] },
-      ends: [{ epoch: 3 as Epoch, digest: digits16 }],
-    },
+    { copiedIn: 3 as Epoch, differed: { epoch: 3 as Epoch, from: [r(1), r(2)] }, ends: [{ epoch: 3 as Epoch, digest: digits16 }] },
   ],
   copied: [{ copy: 7, upTo: "kname\u00ff" }],
   reports: [{ members: [{ replica: 3 as ReplicaId, epoch: 4, floor: [], capacityBytes: 2 ** 30 }] }],
