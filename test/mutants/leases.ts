@@ -33,8 +33,8 @@ export const leases: readonly Mutant[] = [
   mutant(
     "a voter counts the time in which no quorum is reachable",
     "proposals/leases/cluster-status.ts",
-    "return seenMs.sort((a, b) => b - a)[thresholds(voters.length).slow - 1] as number;",
-    "return Math.max(...seenMs);",
+    "quorumTimeMs(ctx, (id) => ctx.health.get(id)?.lastSeenMs)",
+    "ctx.clock.monotonicMs()",
     "sim/leases.slow: H4",
   ),
   mutant(
