@@ -1,6 +1,7 @@
 /** A datacenter joins or returns over a slow link, in virtual time and with the default limits (RECONFIGURE 3, PROPOSAL 70). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { REPORTS_POSITION } from "../../proposals/sync/reports.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import { createCluster } from "../../sim/cluster.ts";
 import { running } from "../../sim/datacenter.ts";
@@ -12,7 +13,8 @@ test("a snapshot of the largest values and changes arrives at 1 Mbit/s, and no p
   const world = createWorld("slow snapshot");
   const pages: string[] = [];
   const onRequest = (_, { kind, cursor, after }) => {
-    if (kind === "snapshotPage" || (kind === "snapshotChanges" && after !== "")) pages.push(`${kind} ${cursor ?? after}`);
+    if (kind === "snapshotPage" || (kind === "snapshotChanges" && after !== "" && after !== REPORTS_POSITION))
+      pages.push(`${kind} ${cursor ?? after}`);
   };
   const watch = { onRequest, onReply() {}, datacenterOpened() {} };
   const cluster = createCluster(world, { replicas: 1, servers: 1, worker: false, encodes: false, speedup: 1, bandwidths: [null], watch });
