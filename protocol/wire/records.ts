@@ -31,6 +31,7 @@ import * as loss from "./generated/loss-v1.ts";
 import * as previous from "./generated/previous-v1.ts";
 import * as v1 from "./generated/records-v1.ts";
 import * as v2 from "./generated/records-v2.ts";
+import * as reports from "./generated/reports-v1.ts";
 import * as resync from "./generated/resync-v1.ts";
 import { asLeased, asNoted, changeFromWire, changeToWire, isCounting } from "./v1-state.ts";
 import { payloadFromWire, payloadToWire } from "./v1-values.ts";
@@ -64,6 +65,7 @@ const codecs: { readonly [K in RecordKind]: StoredCodec<Records[K]> } = {
   processes: withFirstByte({ write: format.writeProcessesRecord, read: format.readProcessesRecord }),
   previous: withFirstByte({ write: previous.writePreviousRecord, read: previous.readPreviousRecord }),
   counts: withFirstByte({ write: counts.writeCountsRecord, read: counts.readCountsRecord }),
+  reports: withFirstByte({ write: reports.writeReportsRecord, read: reports.readReportsRecord }),
   resync: withFirstByte({ write: resync.writeResyncRecord, read: resync.readResyncRecord }),
   loss: withFirstByte({ write: loss.writeLossRecord, read: loss.readLossRecord }),
   backup: withFirstByte({ write: backup.writeBackupRecord, read: backup.readBackupRecord }),
