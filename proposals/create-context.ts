@@ -28,6 +28,8 @@ export type ProcessOptions = {
   readonly build: string;
   /** A human-readable name for this process, unique within its datacenter. */
   readonly processName: string;
+  /** Records previous values only while a watcher requests them. */
+  readonly omitPreviousValues?: boolean;
   /**
    * Called once with an InvariantViolation: our own code is wrong, so this process must not go on. Without this function the error is thrown
    * where nothing catches it, which ends the process too.
@@ -50,6 +52,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
     store: watched(withVerifiedWrites(checked, { identity, votingGuard }), stopIfInvariantViolated),
     build: options.build,
     processName: options.processName,
+    omitPreviousValues: options.omitPreviousValues ?? false,
     stop,
     ...failures,
     identity,

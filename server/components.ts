@@ -125,6 +125,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       build,
       // Containers may share the name of their machine, and each has a process 1.
       processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
+      omitPreviousValues: settings.omitPreviousValues,
       loops: role === "server" ? "all" : "sync",
       onFatal: (error) => (error instanceof Contradiction ? reportContradiction(error, log, meter) : failStop(error, log)),
     },

@@ -59,6 +59,7 @@ export type Context = Ports &
     readonly build: string;
     /** Names this process among those that work on the same store. */
     readonly processName: string;
+    readonly omitPreviousValues: boolean;
     /** Set when the replica is being stopped. */
     readonly stop: Stop;
 

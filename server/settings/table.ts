@@ -56,6 +56,7 @@ export const SETTINGS = {
   temporal: { foreignVariable: "TEMPORAL_ADDRESS", arg: "<host:port>", help: "this datacenter's Temporal (or TEMPORAL_ADDRESS)" },
   temporalNamespace: { foreignVariable: "TEMPORAL_NAMESPACE", arg: "<name>", help: "its namespace (or TEMPORAL_NAMESPACE)" },
   temporalUi: {},
+  omitPreviousValues: { ...toggle, help: "keep overwritten values for rollback only while a watch or an import requests them" },
   config: { inFile: false, arg: "<file>", help: "a JSON file with the same settings" },
   logLevel: { kind: "logLevel", default: "info", arg: "<level>", help: "trace, debug, info, warn, error, fatal or silent" },
   auditLog: { kind: "auditLog", arg: "<where>", help: "log writes, admin requests and denials: stdout, an absolute path, or off" },

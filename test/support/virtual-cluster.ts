@@ -100,6 +100,7 @@ export async function createMemoryCluster({
   wallMs = () => clock.wallMs(),
   busyShare = () => 0,
   learns = true,
+  omitPreviousValues = false,
   limits: overrides,
   newestFormat = defaultFormats.newest,
 }: {
@@ -112,6 +113,7 @@ export async function createMemoryCluster({
   readonly busyShare?: () => number;
   /** Whether a learner fetches its snapshot automatically, as its replica workflow does. Otherwise the test drives the transfer. */
   readonly learns?: boolean;
+  readonly omitPreviousValues?: boolean;
   readonly limits?: Partial<Limits>;
   /** The newest format that the processes support. */
   readonly newestFormat?: number;
@@ -239,7 +241,7 @@ export async function createMemoryCluster({
         log,
         meter: meter ?? { count: quiet, observe: quiet },
       },
-      { build: "test", processName: name, loops, onFatal: (error) => broken.push(error) },
+      { build: "test", processName: name, loops, omitPreviousValues, onFatal: (error) => broken.push(error) },
     );
     const leave = () => {
       datacenter.processes = datacenter.processes.filter((one) => one !== process);
