@@ -31,7 +31,7 @@ export const FIRST_FORMAT = {
   permanent: 8,
 
   // Features
-  /** Changes include previous values while a watcher requests them. */
+  /** Changes can include previous values. */
   previousValues: 3,
   /** KEYS rule 12. */
   timeInResponses: 3,

@@ -6,8 +6,9 @@ import { keyNamed } from "./key-set.ts";
 import type { Step } from "./plan.ts";
 
 /**
- * A datacenter records previous values once a watch for them is open, and goes on after it ends (spec/KEYS.md). Each endpoint is asked,
- * because a rollback may use any of them. A failure must not block a deployment, so it is only a warning.
+ * A server of release 0.4.0 or older, or one with `omitPreviousValues`, records previous values only once a watch has requested them
+ * (spec/KEYS.md). Each endpoint is asked, because a rollback may use any of them.
+ * A failure must not block a deployment, so it is only a warning.
  */
 export async function keepOverwritten({ endpoints, at }: Pick<Context, "endpoints" | "at">, plan: readonly Step[]): Promise<void> {
   const update = plan.find(({ action }) => action === "update");

@@ -12,8 +12,8 @@ export type Deletion = DeletedState & { readonly key: Key; readonly version: num
 const NONE: readonly DeletedState[] = [];
 
 /**
- * Adds the details to the changes of one component. Deleted values get what the changes and their previous values leave of
- * `encodedBytesMax`, one by one. The lease is always recorded: `changeWeight` has room for it in the framing of the tombstone.
+ * Adds the details to the changes of one component. Deleted values get what the changes leave of `encodedBytesMax`, one by one.
+ * The lease is always recorded: `changeWeight` has room for it in the framing of the tombstone.
  *
  * @param before the state before the component
  */
@@ -28,7 +28,7 @@ export function withDeleted(before: View, changes: readonly Change[], wallMs: nu
       if (write.kind !== "value") continue;
       if (isDelete(write)) {
         const { value = null, lease = null } = latest.get("value", write.id) ?? {};
-        const isKept = value !== null && change.previous === undefined && value.length <= bytesLeft;
+        const isKept = value !== null && value.length <= bytesLeft;
         if (isKept) bytesLeft -= value.length;
         deleted.push({ value: isKept ? value : null, lease });
       }

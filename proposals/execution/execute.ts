@@ -15,7 +15,7 @@ import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcom
 import { undecided } from "../core/read-instances.ts";
 import type { RecordRef, Transaction } from "../ports.ts";
 import { withDeleted } from "./deleted.ts";
-import { withPrevious } from "./previous.ts";
+import { recordsPrevious, withPrevious } from "./previous.ts";
 import { shareOf, touchedByExecuting } from "./touched.ts";
 
 /** The result of one attempt to execute. In-memory state is updated only once its transaction is durable. */
@@ -102,13 +102,12 @@ function runComponents(ctx: Context, tx: Transaction, components: readonly (read
   const wallMs = ctx.clock.wallMs();
   const isDeletedKept = clusterFormat(ctx) >= FIRST_FORMAT.changeDetails;
   const changes: Change[] = [];
-  const previous = tx.get("previous", "");
-  const isPreviousKept = previous !== null && previous.untilMs > wallMs;
+  const isPreviousKept = recordsPrevious(ctx, tx, wallMs);
   let bytes = 0;
   for (const component of components) {
     const step = executeComponents(tx, [component], limits);
-    const watched = isPreviousKept ? withPrevious(tx, step.changes, limits) : step.changes;
-    const made = isDeletedKept ? withDeleted(tx, watched, wallMs, limits) : watched;
+    const detailed = isDeletedKept ? withDeleted(tx, step.changes, wallMs, limits) : step.changes;
+    const made = isPreviousKept ? withPrevious(tx, detailed, limits) : detailed;
     applyWrites(tx, step.writes);
     for (const change of made) {
       tx.append(change);

@@ -66,7 +66,7 @@ export async function findVersions(deps: Deps, { key, limit, version: wanted, cu
   return { versions, earlier, cursor: searched.cursor === null ? null : `${stream}:${searched.cursor}`, reachMs };
 }
 
-/** The writes of the key in a change. A delete has the state that it replaced even if no one watched for previous values. */
+/** The writes of the key in a change. A delete has the state that it replaced even if the change has no previous values. */
 export function writesOf(change: Change, key: Key): { state: State; previous: State | undefined }[] {
   const writes = change.writes
     .filter((write) => write.kind === "value")

@@ -64,17 +64,18 @@ test("a search that fails over between pages has every version once", async (t) 
 });
 
 test("a trimmed stream still gives the current version, and the value that a kept change replaced", async (t) => {
-  const { cluster, client, write, brief, trim } = await serve(t);
-  for (const key of ["deleted", "overwritten", "watched"]) await write(key, "a", "b");
+  const { client, write, brief, trim } = await serve(t);
+  for (const key of ["deleted", "overwritten", "both"]) await write(key, "a", "b");
   trim();
   assert.deepEqual([await brief("deleted"), (await client.history("deleted")).reachMs], ["2=b", null]);
   await write("deleted", null);
   await write("overwritten", "c");
-  await cluster.replica(1).keepPrevious();
-  await write("watched", "c", null);
-  assert.deepEqual([await brief("deleted"), await brief("overwritten"), await brief("watched")], ["3=null 2=b", "3=c", "4=null 3=c 2=b"]);
-  await assert.rejects(client.rollback("overwritten", 2), { ...refused("version"), message: /reaches back to \d{4}-/ });
-  await assert.rejects(client.rollback("watched", 2), { ...refused("permanent"), message: /may have had a lease/ });
+  await write("both", "c", null);
+  assert.deepEqual([await brief("deleted"), await brief("overwritten"), await brief("both")], ["3=null 2=b", "3=c 2=b", "4=null 3=c 2=b"]);
+  await assert.rejects(client.rollback("overwritten", 1), { ...refused("version"), message: /reaches back to \d{4}-/ });
+  await assert.rejects(client.rollback("both", 2), { ...refused("permanent"), message: /may have had a lease/ });
+  await client.rollback("overwritten", 2);
+  assert.equal(await brief("overwritten"), "4=b 3=c 2=b");
   await client.rollback("deleted", 2);
   assert.equal(await brief("deleted"), "4=b 3=null 2=b");
 });

@@ -89,7 +89,7 @@ test("an undelete replaces no newer write, and does not undo a newer delete", as
 });
 
 test("keys that had a lease or a lock are named and not restored, whether or not a client watches for previous values", async (t) => {
-  const { cluster, client, other, find, drop } = await serve(t);
+  const { cluster, client, other, find, drop } = await serve(t, { omitPreviousValues: true });
   const consul = (session) => toWire(encodeConsulValue({ value: Buffer.from("v"), flags: 7n, lockIndex: 1, session }));
   for (const prefix of ["unwatched/", "watched/"]) {
     await other.put(`${prefix}expired`, "v", { ttlMs: 2_000 });

@@ -1,6 +1,7 @@
 /** A decided instance executes whatever it replaces. The limits are scaled down here; test/limits/limits.test.ts has real sizes. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { deletionsOf, withDeleted } from "../../proposals/execution/deleted.ts";
 import { withPrevious } from "../../proposals/execution/previous.ts";
 import type { Store, Transaction } from "../../proposals/ports.ts";
 import { recordName } from "../../proposals/store/keys.ts";
@@ -76,6 +77,22 @@ test("the changes of a component share one bound, and a small one keeps its prev
   assert.equal(first?.previous?.length, 15);
   assert.equal(second?.previous, undefined);
   assert.deepEqual(third?.previous, [{ value: null, version: 2 }]);
+});
+
+test("the deleted values of a component come before its overwritten ones, and are stored once", () => {
+  const limits = createLimits({ encodedBytesMax: ENCODED_BYTES_MAX });
+  const before = { get: (kind) => (kind === "value" ? { value: new Uint8Array(VALUE_BYTES), version: 1 } : null) } as View;
+  const component: Change[] = [
+    { instance: id(1, 1), writes: keys.slice(0, 15).map((key) => put(key, "new", 2)) },
+    { instance: id(2, 1), writes: keys.slice(15).map((key) => put(key, null, 2)) },
+  ];
+  const [overwrites, deletes] = withPrevious(before, withDeleted(before, component, 0, limits), limits);
+  assert.deepEqual([overwrites.previous, deletes.previous.length], [undefined, 15]);
+  assert.deepEqual(
+    deletionsOf(deletes).map(({ value }) => value?.length),
+    Array(15).fill(VALUE_BYTES),
+  );
+  assert.ok(changeWeight(deletes) < 16 * VALUE_BYTES);
 });
 
 test("the weight of a change is at least its stored size", async (t) => {

@@ -12,8 +12,8 @@ const ifExists = (value: string): Command => ({
   newValue: new TextEncoder().encode(value),
 });
 
-test("once a watcher requests it, every change has its previous values, whichever process executes it", async (t) => {
-  const cluster = await formed(t);
+test("a watcher's request for previous values overrides omitPreviousValues in every process of its datacenter", async (t) => {
+  const cluster = await formed(t, { omitPreviousValues: true });
   await cluster.propose(1, set("a", "0"));
   await cluster.start(1, { name: "second" });
   await cluster.replica(1).keepPrevious();
@@ -53,6 +53,9 @@ test("a cluster of format 2 refuses ifExists conditions and requests for previou
   const cluster = await formed(t, { newestFormat: 2 });
   cluster.formats.newest = 3;
   await cluster.propose(1, set("a", "1"));
+  await cluster.read(1, "a");
+  const { changes } = await cluster.process(1).store.changes("", 1_000);
+  assert.ok(changes.length > 0 && changes.every(({ change }) => change.previous === undefined), "its builds could not read them");
   const refusal = { code: "notReady", message: /need format 3 of the cluster, which has format 2: run epoxy members upgrade/ };
   await assert.rejects(cluster.propose(1, ifExists("2")), refusal);
   await assert.rejects(cluster.propose(1, { kind: "txn", checks: [], commands: [ifExists("2") as never] }), refusal);

@@ -15,7 +15,7 @@ const tokens = [
 ];
 
 async function setUp(t: TestContext) {
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens });
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, { tokens }, undefined, { omitPreviousValues: true });
   const connect = (token: string, datacenter = 1) => virtualClient(t, { endpoints: [urlOf(datacenter)], token });
   const send = (token: string, request: string, more: { payload?: object; headers?: object } = {}) => {
     const [method, url] = request.split(" ") as ["GET", string];

@@ -18,8 +18,8 @@ export type WatchOptions = {
   /** Only this key, and not those that begin with it. */
   readonly key?: Bytes | WireBytes | undefined;
   /**
-   * Each event has the key's previous state. It is missing for changes that a datacenter executed before anyone watched for previous values
-   * there, or more than a day after anyone last did, and if one instance replaced more than 64 MiB. A key that was absent has
+   * Each event has the key's previous state. It is missing if one instance replaced more than 64 MiB. A datacenter of release 0.4.0, or
+   * one with `omitPreviousValues`, records it only from the first such watch until a day after the last. A key that was absent has
    * `previous.value` null.
    */
   readonly previous?: boolean | undefined;
