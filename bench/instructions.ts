@@ -4,6 +4,8 @@
  * apart. The kernel, workers, the optimizing compiler and major garbage collections are not counted. It needs valgrind.
  *   --only A,B      of the workloads crowd (a write among 64 clients), write (one client), read and batch (a key among 500); default all
  *   --scale X       multiplies the number of requests; default 1
+ *   --overwrite     writes existing keys instead of new ones
+ *   --omit-previous-values   runs the servers with this setting
  *   --json          prints the counts as JSON
  *   --profile DIR   runs without valgrind, and writes a CPU profile of each workload to this folder
  */
@@ -30,6 +32,8 @@ type Counts = { readonly servers: number; readonly redis: number };
 const options = readOptions(import.meta.url, {
   only: { type: "string", default: workloads.map(({ name }) => name).join(",") },
   scale: { type: "string", default: "1" },
+  overwrite: { type: "boolean", default: false },
+  "omit-previous-values": { type: "boolean", default: false },
   json: { type: "boolean", default: false },
   profile: { type: "string" },
 });
@@ -71,7 +75,8 @@ async function run(scope: Scope, chosen: readonly Workload[], profiles: string |
   const program = compile(scope);
   const redis = await startRedis(scope, folder, redisCounter);
   const relay = await startRelay(scope, folder, redis.path);
-  const plan: Plan = { folder, storeUrls: relay.urls, workloads: chosen, profiles };
+  const { overwrite, "omit-previous-values": omitPreviousValues } = options;
+  const plan: Plan = { folder, storeUrls: relay.urls, workloads: chosen, overwrite, omitPreviousValues, profiles };
   const [command = "", ...args] = serversCounter.command([process.execPath, ...predictable, program, JSON.stringify(plan)]);
   const child = spawn(command, args, { stdio: ["ignore", "inherit", "inherit", "pipe"] });
   scope.defer(() => child.kill("SIGKILL"));

@@ -10,6 +10,8 @@ export type Plan = {
   readonly folder: string;
   readonly storeUrls: readonly string[];
   readonly workloads: readonly Workload[];
+  readonly overwrite: boolean;
+  readonly omitPreviousValues: boolean;
   /** The folder for CPU profiles; null when instructions are counted. */
   readonly profiles: string | null;
 };

@@ -42,7 +42,11 @@ const noTemporal = (): Promise<never> => Promise.reject(new Error("the benchmark
 const ignore = (): Promise<void> => Promise.resolve();
 const workflows: Workflows = { beginLearning: ignore, abortLearning: ignore, replicaStatusChanged: ignore, coordinatorUpdate: noTemporal };
 
-export async function startDatacenter({ folder, storeUrls }: Plan, lockstep: Lockstep, index: number): Promise<Datacenter> {
+export async function startDatacenter(
+  { folder, storeUrls, omitPreviousValues }: Plan,
+  lockstep: Lockstep,
+  index: number,
+): Promise<Datacenter> {
   const { clock } = lockstep;
   const name = `dc-${index + 1}`;
   const rng = createRng(name);
@@ -58,7 +62,7 @@ export async function startDatacenter({ folder, storeUrls }: Plan, lockstep: Loc
     throw error;
   };
   const ports = { limits, formats, store, peers, clock, random, workflows, log, meter };
-  const replica: Replica = createReplica(ports, { build: BUILD, processName: `server ${name}`, loops: "all", onFatal });
+  const replica: Replica = createReplica(ports, { build: BUILD, processName: `server ${name}`, loops: "all", omitPreviousValues, onFatal });
   const [peerUrl, apiUrl, apiPath] = [`http://${name}`, `http://api.${name}`, join(folder, `api.${name}.sock`)];
   const deps: AppDeps = {
     ...ports,

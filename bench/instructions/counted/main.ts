@@ -58,7 +58,7 @@ async function runWorkload(datacenters: readonly Datacenter[], workload: Workloa
     const [next, onResponse] = [() => requests.pop(), () => lockstep.spend(workload.requestMs)];
     await Promise.all(clients.map((client) => client.run(next, onResponse)));
   };
-  const [warmUp, measured] = [requestsOf(workload, workload.warmUp), requestsOf(workload, workload.measured)];
+  const { warmUp, measured } = requestsOf(workload, plan.overwrite);
   lockstep.setBusyShare(workload.busyShare);
   await send([firstRequest]);
   const lastQuarter = warmUp.splice(0, warmUp.length / 4);

@@ -21,7 +21,15 @@ function encode(method: string, path: string, body: string | null = null, type =
 /** Writes the key that the reads ask for. */
 export const firstRequest: Buffer = encode("PUT", `/v1/kv/${READ_KEY}`, VALUE);
 
-export function requestsOf({ name, keys }: Workload, count: number): Buffer[] {
+/** @param overwrite repeats the first quarter of the warm-up, so that every later write replaces a value */
+export function requestsOf(workload: Workload, overwrite: boolean): { warmUp: Buffer[]; measured: Buffer[] } {
+  const repeated = overwrite ? newRequests(workload, Math.ceil(workload.warmUp / 4)) : null;
+  const take = (count: number): Buffer[] =>
+    repeated === null ? newRequests(workload, count) : Array.from({ length: count }, (_, i) => repeated[i % repeated.length] as Buffer);
+  return { warmUp: take(workload.warmUp), measured: take(workload.measured) };
+}
+
+function newRequests({ name, keys }: Workload, count: number): Buffer[] {
   return Array.from({ length: count }, () => {
     if (name === "read") return encode("GET", `/v1/kv/${READ_KEY}`);
     if (name !== "batch") return encode("PUT", `/v1/kv/${newKey()}`, VALUE);

@@ -1,4 +1,4 @@
-/** The fixed workloads. Keys are new and have 16 bytes, and values have 64. */
+/** The fixed workloads. Keys have 16 bytes, and values have 64. */
 
 export type Workload = {
   readonly name: "crowd" | "write" | "batch" | "read";
