@@ -75,13 +75,22 @@ export const rollback = withClient<Options>(async ({ client, options, json: isJs
   const { permanent, leased } = options;
   const result = await rollBack(client, keyOf(text, options), to, { ifVersion, permanent, leased }).catch((error: unknown) => {
     if (!(error instanceof NothingHappened)) throw error;
-    const remedy = REMEDIES[error.code === "rollbackRefused" ? String(error.details["reason"]) : error.code];
+    const remedy = remedyOf(error);
     throw remedy === undefined ? error : new NothingHappened({ ...error, message: `${error.message}. ${remedy}` });
   });
   if (isJson) json(result);
   else line(describe(result, to));
+  if (result.lease !== null)
+    note(`Warning: ${quote(result.key)} will expire with its lease. To keep the key, roll back with --to ${result.version} --permanent.`);
   return exit.done;
 });
+
+function remedyOf({ code, details: { reason, newestVersion } }: NothingHappened): string | undefined {
+  if (code !== "rollbackRefused") return REMEDIES[code];
+  if (newestVersion === undefined) return REMEDIES[String(reason)];
+  if (newestVersion === 0) return "Check the key's name. If it was deleted and its tombstone purged, a backup may have its value";
+  return "Choose one of the versions that `epoxy history` lists";
+}
 
 function describe({ version, previousVersion, deleted, lease }: RollbackResponse, to: number): string {
   const start = version === previousVersion ? "unchanged" : "ok";

@@ -87,3 +87,17 @@ test("rollback keeps the key's lease, and makes a leased version permanent only 
   assert.match(await run("rollback app/k --to 3 --leased --permanent"), /^0\|ok, version 10.*is permanent/);
   assert.equal((await client.get("app/k")).lease, undefined);
 });
+
+test("rollback warns that the restored key will expire, and its advice keeps the key", async (t) => {
+  const { client, run } = await served(t);
+  await client.put("app/k", "trial", { ttlMs: 30_000 });
+  const [, advice] = /^0\|ok.*\n\|Warning: .*app\/k.* will expire.* roll back with (.*)\.\n$/.exec(await run("rollback app/k --to 3"));
+  assert.match(await run(`rollback app/k ${advice}`), /^0\|ok.*is permanent\n\|$/);
+  assert.deepEqual(await client.get("app/k"), { key: "app/k", value: "c", version: 6 });
+});
+
+test("rollback does not suggest another datacenter for a version that never existed", async (t) => {
+  const { run } = await served(t);
+  assert.match(await run("rollback app/k --to 9"), /^3\|\|.*its newest is 3; nothing was written\. Choose one of the versions/);
+  assert.match(await run("rollback app/typo --to 1"), /^3\|\|.*the key does not exist.*nothing was written\. Check the key's name/);
+});

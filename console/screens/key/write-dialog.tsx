@@ -131,7 +131,7 @@ function Comparison({ base, stored, valueLabel }: ComparisonProps): JSX.Element 
       />
       <p class="muted">
         The value is written only if the key {base.value === null ? "is still absent" : `still has version ${base.version}`}.
-        {base.lease !== undefined && " The key keeps its lease."}
+        {base.lease !== undefined && " The key keeps its lease. It will expire with that lease."}
       </p>
       {consulEffect !== null && <p class="muted">{consulEffect}</p>}
     </>

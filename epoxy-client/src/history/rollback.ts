@@ -66,18 +66,26 @@ async function findVersion(
   if (version === current.version) return { value: current.value, lease: current.lease ?? null };
   // A key whose tombstone was purged has version 0, and may still have a history.
   if (version > current.version && current.version > 0)
-    throw refusal("version", `the key has no version ${version}: its newest is ${current.version}`);
+    throw refusal("version", `the key has no version ${version}: its newest is ${current.version}`, { newestVersion: current.version });
   const { versions, reachMs } = await readHistory(client, key, { ...call, version });
   if (versions[0] !== undefined) return versions[0];
+  if (current.version === 0) {
+    const why = `the key does not exist, and its version ${version} is not in this datacenter's change stream`;
+    throw refusal("version", `${why}, which ${describeReach(reachMs)}`, { newestVersion: 0 });
+  }
   throw refusal("version", `version ${version} is not in this datacenter's change stream, which ${describeReach(reachMs)}`);
 }
 
-function refusal(reason: "version" | "lock" | "leased" | "permanent", why: string): NothingHappened {
+function refusal(
+  reason: "version" | "lock" | "leased" | "permanent",
+  why: string,
+  details: { readonly newestVersion?: number } = {},
+): NothingHappened {
   return new NothingHappened({
     code: "rollbackRefused",
     message: `${why}; nothing was written`,
     status: 412,
     endpoint: "",
-    details: { reason },
+    details: { reason, ...details },
   });
 }
