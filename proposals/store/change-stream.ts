@@ -8,9 +8,12 @@ import { type Backend, type BackendReads, LARGE_CHANGE_BYTES, NO_ENTRIES } from 
 import { createKeysOnlyCache } from "./keys-only-cache.ts";
 import type { RecordCodec } from "./record-codec.ts";
 
-type ChangeStream = Pick<Store, "changes" | "changesBackFrom" | "lastChange" | "oldestChange">;
+type ChangeStream = Pick<Store, "changes" | "changesBackFrom" | "lastChange" | "oldestChange" | "isTrimmed">;
+/** `defer` continues later in the event loop. A store in memory has none. */
+export type StreamPorts = Pick<Backend, "session"> & { readonly defer: ((run: () => void) => void) | undefined };
 
-export function createChangeStream(backend: BackendReads, codec: RecordCodec, session: Backend["session"]): ChangeStream {
+export function createChangeStream(reads: BackendReads, codec: RecordCodec, { session, defer }: StreamPorts): ChangeStream {
+  const backend = defer === undefined ? reads : withYield(reads, defer);
   const readBack = createBackwardReader(backend, codec, session);
   return {
     async changes(after, limit, bytesMax = Number.MAX_SAFE_INTEGER) {
@@ -21,16 +24,37 @@ export function createChangeStream(backend: BackendReads, codec: RecordCodec, se
     },
     changesBackFrom: async (position, page) => readBack(parsePosition(position), page),
     lastChange: async () => writePosition((await backend.entries(NO_ENTRIES)).last),
+    isTrimmed: async (position) => parsePosition(position) < (await backend.firstPosition()),
     async oldestChange() {
       const [first, { last }] = await Promise.all([backend.firstPosition(), backend.entries(NO_ENTRIES)]);
-      // The stream of a replica that has joined begins with the mark of its snapshot. Growing steps also outrun concurrent trimming.
-      for (let skipped = 0; first + skipped <= last; skipped = 2 * skipped + 1) {
-        const [change] = await readBack(first + skipped, { limit: 1, bytesMax: 1, needsValues: () => false });
-        if (change !== undefined) return change;
-      }
-      return null;
+      return findFirst(first, last, async (at) => (await readBack(at, { limit: 1, bytesMax: 1, needsValues: () => false }))[0]);
     },
   };
+}
+
+/** Receiving a large change and decoding it each copy all its bytes, so votes get a turn of the event loop between the two. */
+function withYield(reads: BackendReads, defer: (run: () => void) => void): BackendReads {
+  return {
+    ...reads,
+    async entries(range) {
+      const page = await reads.entries(range);
+      // After I/O, the first deferred call still runs before sockets are polled again.
+      if (page.entries.some(({ length }) => length >= LARGE_CHANGE_BYTES)) await new Promise<void>((resume) => defer(() => defer(resume)));
+      return page;
+    },
+  };
+}
+
+/** An exponential search for the first change. It skips the marks of a snapshot at the start of a stream, and outruns concurrent trimming. */
+async function findFirst(first: number, last: number, changeAt: (position: number) => Promise<Change | undefined>): Promise<Change | null> {
+  let found: Change | null = null;
+  for (let [low, high] = [first, last]; low <= high; ) {
+    const at: number = found === null ? Math.min(high, low + Math.max(0, low - first - 1)) : Math.floor((low + high) / 2);
+    const change = await changeAt(at);
+    if (change === undefined) low = at + 1;
+    else [found, high] = [change, at - 1];
+  }
+  return found;
 }
 
 /** All searches of a process take turns, so together they load one page at a time. */
@@ -38,8 +62,7 @@ function createBackwardReader(backend: BackendReads, codec: RecordCodec, session
   const turns = createSemaphore(1);
   let cache = createKeysOnlyCache();
   let cachedIn: number | null = null;
-  let readers = 0;
-  /** The last large change that was loaded, for the readers that are waiting. */
+  /** The last large change whose values were needed. Its next page, or the rollback of its next key, would load it again. */
   let shared: { readonly position: number; readonly change: Change } | null = null;
 
   async function read(from: number, { limit, bytesMax, needsValues }: BackwardPage): Promise<Change[]> {
@@ -56,19 +79,17 @@ function createBackwardReader(backend: BackendReads, codec: RecordCodec, session
     const changes = decodeAll(codec, entries);
     for (const [i, change] of changes.entries()) {
       if ((entries[i] as Uint8Array).length < LARGE_CHANGE_BYTES) continue;
-      shared = { position: from - i, change };
       cache.add(from - i, change);
+      if (needsValues(change)) shared = { position: from - i, change };
     }
     return changes;
   }
 
   return async (from: number, page: BackwardPage): Promise<Change[]> => {
-    readers++;
     const release = await turns.acquire(1);
     try {
       return await read(from, page);
     } finally {
-      if (--readers === 0) shared = null;
       release();
     }
   };

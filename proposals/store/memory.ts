@@ -3,6 +3,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats, type Formats } from "../../protocol/format.ts";
 import { defaultLimits, fixedLimits, type Limits } from "../../protocol/limits.ts";
 import { StoreInDoubt } from "../ports.ts";
+import { REPLACED } from "./attempt.ts";
 import {
   BATCHES_REMEMBERED,
   type Backend,
@@ -18,6 +19,7 @@ import {
 import { VALUE_PREFIX } from "./keys.ts";
 import { createChecksumCodec, hasTag, type RecordCodec } from "./record-codec.ts";
 import { storageFull } from "./reserve.ts";
+import { changesBoundBytes } from "./retention.ts";
 import { createStore, type StoreOptions, type TransactionalStore } from "./transaction.ts";
 
 /** How many batches a claim lasts at most. There is no clock here, unlike in Redis. */
@@ -278,14 +280,21 @@ function apply(disk: MemoryDisk, { puts, drops, open, state, tombstones, appends
     adds: state.adds.filter((name) => name.startsWith(VALUE_PREFIX)).concat(tombstones?.drops ?? []),
     drops: state.drops.concat(tombstones?.adds ?? []),
   });
-  disk.changes.push(...appends);
-  for (const bytes of appends) disk.changesBytes += bytes.length;
+  for (const entry of appends) append(disk, entry);
+  disk.digest = (disk.digest + digestDelta) % DIGEST_MODULUS;
+}
+
+/** The newest entry always stays. The mark of a snapshot deletes all others. */
+function append(disk: MemoryDisk, entry: Uint8Array): void {
+  disk.changes.push(entry);
+  disk.changesBytes += entry.length;
+  const changesMax = entry.length === REPLACED.length ? 1 : disk.changesMax;
+  const bytesMax = changesBoundBytes(disk.changesBytesMax, disk.capacityBytes);
   let surplus = 0;
-  while (disk.changes.length - surplus > disk.changesMax || disk.changesBytes > disk.changesBytesMax)
+  while (surplus < disk.changes.length - 1 && (disk.changes.length - surplus > changesMax || disk.changesBytes > bytesMax))
     disk.changesBytes -= disk.changes[surplus++]?.length ?? 0;
   disk.changes.splice(0, surplus);
   disk.trimmed += surplus;
-  disk.digest = (disk.digest + digestDelta) % DIGEST_MODULUS;
 }
 
 function recordBytes(name: string, bytes: Uint8Array | undefined): number {

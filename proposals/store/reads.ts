@@ -1,9 +1,9 @@
 /** The reads that bypass the cache: records, the state index and the change stream, as the backend has them now. */
 import type { RecordKind, Records } from "../../protocol/types.ts";
 import type { ScanStore } from "../ports.ts";
-import type { Backend, BackendReads } from "./backend.ts";
+import type { BackendReads } from "./backend.ts";
 import type { Cache } from "./cache.ts";
-import { createChangeStream } from "./change-stream.ts";
+import { createChangeStream, type StreamPorts } from "./change-stream.ts";
 import { recordName } from "./keys.ts";
 import type { Decoded, RecordCodec } from "./record-codec.ts";
 import { createStateIndex, type StateIndex } from "./state-index.ts";
@@ -16,7 +16,7 @@ const SHARED_BYTES_MIN = 1024;
 
 export function createReads(
   backend: BackendReads,
-  { codec, cache, session }: { readonly codec: RecordCodec; readonly cache: Cache } & Pick<Backend, "session">,
+  { codec, cache, session, defer }: { readonly codec: RecordCodec; readonly cache: Cache } & StreamPorts,
 ): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();
   /** Reads that came together have the same bytes object: see read-together.ts. */
@@ -43,6 +43,6 @@ export function createReads(
       );
     },
     ...createStateIndex(backend),
-    ...createChangeStream(backend, codec, session),
+    ...createChangeStream(backend, codec, { session, defer }),
   };
 }

@@ -1,5 +1,7 @@
 /** The part of the contract about data derived from records: open instances, names, changes, the digest. */
 import assert from "node:assert/strict";
+import { clearChanges } from "../../proposals/membership/clear-changes.ts";
+import { allocateTransferId } from "../../proposals/membership/transfer-state.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { Change, Key, KeyState, LeaseId, Write } from "../../protocol/types.ts";
 import { type CheckFn, completeLiveIndex, id, instance, progress, put, putAll } from "./store-harness.ts";
@@ -78,9 +80,30 @@ export function derivedTests(check: CheckFn): void {
     const change = (position: number): Change => ({ instance: id(1, position), writes: [] });
     for (const entry of [change(1), change(2), null, change(3)]) await store.transact((tx) => tx.append(entry));
     const positions = async (after: string) => (await store.changes(after, 10))?.changes.map(({ position }) => position) ?? null;
-    assert.deepEqual(await positions("0-0"), ["0-1", "0-2"]);
     assert.equal(await positions("0-2"), null);
     assert.deepEqual(await positions("0-3"), ["0-4"]);
+  });
+
+  check("only the current snapshot transfer clears the stream, whose oldest change is then the first after it", async ({ open }) => {
+    const store = await open();
+    const append = (slot: number) => store.transact((tx) => tx.append({ instance: id(1, slot), writes: [] }));
+    for (const slot of [1, 2]) await append(slot);
+    const transferId = await store.transact(allocateTransferId);
+    await assert.rejects(clearChanges({ store }, transferId - 1), { code: "notReady" });
+    assert.equal((await store.oldestChange()).instance, id(1, 1));
+    await clearChanges({ store }, transferId);
+    assert.equal(await store.oldestChange(), null);
+    await store.transact((tx) => tx.append(null));
+    for (let slot = 3; slot < 9; slot++) {
+      await append(slot);
+      assert.equal((await store.oldestChange()).instance, id(1, 3));
+    }
+  });
+
+  check("the stream of changes takes at most half of the capacity", async ({ open }) => {
+    const store = await open({ capacityBytes: 40_000 });
+    for (let i = 1; i <= 30; i++) await store.transact((tx) => tx.append({ instance: id(1, i), writes: [put("a", "x".repeat(1_000), i)] }));
+    assert.deepEqual([await store.isTrimmed("0-10"), await store.isTrimmed("0-20")], [true, false]);
   });
 
   check("the stream of changes is bounded in bytes, too", async ({ open }) => {
@@ -118,7 +141,7 @@ export function derivedTests(check: CheckFn): void {
     const back = async (at: number, limit = 9) =>
       (await store.changesBackFrom(`0-${at}`, { limit, bytesMax: 1_000, needsValues: () => true })).map(versionOf);
     assert.deepEqual(await Promise.all([2, 5, 6].map(after)), [[3, 4, 5], [6], [7]]);
-    assert.deepEqual(await Promise.all([8, 7, 5, 4, 2, 1, 0].map((at) => back(at))), [[], [7, 6], [5, 4], [4, 3], [], [1], []]);
+    assert.deepEqual(await Promise.all([8, 7, 5, 4, 2, 0].map((at) => back(at))), [[], [7, 6], [5, 4], [4, 3], [], []]);
     assert.deepEqual(await back(7, 1), [7]);
   });
 

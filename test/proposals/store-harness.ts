@@ -13,6 +13,7 @@ export type Harness = {
     readonly cacheEntriesMax?: number;
     readonly changesMax?: number;
     readonly changesBytesMax?: number;
+    readonly capacityBytes?: number;
   }): Promise<TransactionalStore>;
   /** Flips a bit in the middle of a stored record. */
   damage(name: string): Promise<void>;

@@ -14,11 +14,12 @@ import { id, increment, put } from "./store-harness.ts";
 storeContract("memory store", async () => {
   let storage: MemoryDisk | null = null;
   return {
-    open: async ({ changesMax, changesBytesMax, ...options } = {}) => {
+    open: async ({ changesMax, changesBytesMax, capacityBytes, ...options } = {}) => {
       storage ??= createMemoryDisk({
         ...(changesMax === undefined ? {} : { changesMax }),
         ...(changesBytesMax === undefined ? {} : { changesBytesMax }),
       });
+      storage.capacityBytes ??= capacityBytes ?? null;
       return openMemoryStore({ disk: storage, processId: "p", ...options });
     },
     async damage(name) {

@@ -79,12 +79,13 @@ for (const database of ["Redis", "PostgreSQL"])
       assert.equal((await get("/console/key?key=b/0")).versions[0].version, 2);
       assert.equal(loads(), 0);
     });
-    await t.test("a search for a deleted key loads only its change, and concurrent readers share it", async () => {
+    await t.test("a search for a deleted key loads only its change, and later pages and other readers share it", async () => {
       const value = "b".repeat(VALUE_BYTES);
       assert.deepEqual([(await search("/v1/deletions?key=b/0"))[0].value, loads()], [value, 1]);
-      assert.deepEqual([(await search("/console/key/history?key=b/0"))[0].previous.valueBytes, loads()], [VALUE_BYTES, 1]);
+      assert.deepEqual([(await search("/console/key/history?key=b/0"))[0].previous.valueBytes, loads()], [VALUE_BYTES, 0]);
       const { cursor } = (await search("/v1/history?key=b/0"))[0];
-      assert.deepEqual([(await get(`/v1/history?key=b/0&version=1&cursor=${cursor}`)).earlier.value, loads()], [value, 2]);
+      assert.deepEqual([(await get(`/v1/history?key=b/0&version=1&cursor=${cursor}`)).earlier.value, loads()], [value, 0]);
+      assert.deepEqual([(await search("/v1/deletions?prefix=c/")).length, loads()], [KEYS, 1]);
       const page = { limit: 1, bytesMax: 1, needsValues: () => true };
       await Promise.all(Array.from({ length: 32 }, () => (store.scans ?? store).changesBackFrom("0-2", page)));
       assert.equal(loads(), 1);
@@ -117,4 +118,17 @@ test("a position that is reused after a reconnect has the keys of its new change
   relay.cut();
   await until("the store reconnects", () => store.lastChange().then(Boolean, () => false));
   assert.equal((await store.oldestChange()).writes[0].id, "b/0");
+});
+
+test("the stream follows a lowered maxmemory, so that the next change frees a Redis that it has filled", async (t) => {
+  const { store, operator } = await start(t, "Redis");
+  const rewrite = () => store.transact((tx) => tx.append({ instance: id(1, 1), writes: [put("a", "x".repeat(VALUE_BYTES), 1)] }));
+  for (let i = 0; i < 120; i++) await rewrite();
+  await operator(["CONFIG", "SET", "maxmemory", "10000000"]);
+  assert.match(await store.checkCapacity(), /at its maxmemory/);
+  await rewrite();
+  assert.ok((await store.usage()).changesBytes <= 5_000_000);
+  assert.equal(await store.checkCapacity(), null);
+  await store.transact((tx) => tx.append(null));
+  assert.deepEqual([(await store.usage()).changesBytes, await operator(["ACL", "LOG"])], [0, [[]]]);
 });

@@ -1,5 +1,7 @@
 /** Encodes a folded batch as the arguments of `commit_1`, from `log_checks` on. */
+import { REPLACED } from "../attempt.ts";
 import { parseStateName } from "../keys.ts";
+import { TRIM_STEP_BYTES } from "../retention.ts";
 import type { Folded } from "./fold.ts";
 import { byteaArray, DATA, LOG, rowOf } from "./layout.ts";
 
@@ -18,7 +20,8 @@ type Lists = {
 
 const NO_BYTES = new Uint8Array(0);
 
-export function commitArguments(folded: Folded, { changesMax, changesBytesMax }: Retention): unknown[] {
+/** @param weightMax the current bound of the change stream, at most `changesBytesMax` */
+export function commitArguments(folded: Folded, { changesMax, changesBytesMax }: Retention, weightMax: number): unknown[] {
   const tables = listsOf(folded);
   const open = (wanted: boolean) => [...folded.open].flatMap(([member, isIn]) => (isIn === wanted ? [member] : []));
   // Each change has a minimum weight, so one bound on the weight limits both the number of changes and their bytes.
@@ -27,14 +30,15 @@ export function commitArguments(folded: Folded, { changesMax, changesBytesMax }:
   let weight = 0;
   for (const { length } of folded.appends) {
     starts.push(weight);
-    weight += Math.max(length, weightMin);
+    // The mark of a snapshot displaces as many of the changes before it as one commit can delete.
+    weight += length === REPLACED.length ? Math.min(weightMax, TRIM_STEP_BYTES) : Math.max(length, weightMin);
   }
   const { records, digest, tombstones, keyBytes } = folded.delta;
   return [
     ...tables.flatMap(({ checks, tags, puts, bytes, drops }) => [checks, sortedTags(tags), puts, bytes, drops].map(byteaArray)),
     `{${tables[DATA].tombstones.join()}}`,
     ...[[...folded.openRanges.keys()], [...folded.openRanges.values()], open(false), open(true), folded.appends].map(byteaArray),
-    ...[`{${starts.join()}}`, weight, changesBytesMax],
+    ...[`{${starts.join()}}`, weight, weightMax],
     ...[folded.writes ? 1 : 0, records, `${digest}`, tombstones, keyBytes],
   ];
 }

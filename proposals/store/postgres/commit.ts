@@ -8,6 +8,7 @@ import { EpoxyError, isStorageFull } from "../../../protocol/errors.ts";
 import { StoreInDoubt } from "../../ports.ts";
 import { type Batch, type BatchOutcome, type BatchTransaction, writesAnything } from "../backend.ts";
 import { TAG_BYTES } from "../record-codec.ts";
+import { changesBoundBytes, TRIM_STEP_BYTES } from "../retention.ts";
 import { commitArguments, type Retention } from "./commit-arguments.ts";
 import type { Row } from "./connection.ts";
 import { codeOf, REFUSALS, Refusal } from "./errors.ts";
@@ -35,7 +36,7 @@ export type BatchWriter = {
   whyFull(): string | null;
 };
 
-export type WriterOptions = Retention & { readonly resendMs: number; readonly callBytesMax: number };
+export type WriterOptions = Retention & { readonly capacityBytes: number | null; readonly resendMs: number; readonly callBytesMax: number };
 
 /** The failed checks of the transactions that were left out, by their positions in the batch. */
 type Failures = ReadonlyMap<number, readonly number[]>;
@@ -44,10 +45,15 @@ type Result = { readonly counter: number; readonly failures: Failures };
 export function createBatchWriter(link: Link, options: WriterOptions): BatchWriter {
   let previous: Promise<unknown> = Promise.resolve();
   let isFull = false;
+  const changesBound = changesBoundBytes(options.changesBytesMax, options.capacityBytes);
+  /** Falls to the bound in steps, since the stream may have been written under a larger capacity. */
+  let weightMax = options.changesBytesMax;
   const commit = async (batch: Batch): Promise<BatchOutcome> => {
     const onlyChecks = !writesAnything(batch) && !batch.transactions.some(({ claims }) => claims);
     try {
-      const { counter, failures } = await (onlyChecks ? check(link, batch) : write(link, batch, options));
+      const { counter, failures } = await (onlyChecks ? check(link, batch) : write(link, batch, options, weightMax));
+      if (batch.transactions.some(({ appends }, at) => appends.length > 0 && !failures.has(at)))
+        weightMax = Math.max(changesBound, weightMax - TRIM_STEP_BYTES);
       isFull &&= !batch.transactions.some(({ puts }, at) => puts.length > 0 && !failures.has(at));
       return { counter, failed: batch.transactions.map((_, at) => failures.get(at) ?? []) };
     } catch (error) {
@@ -75,7 +81,7 @@ async function check(link: Link, { transactions }: Batch): Promise<Result> {
 }
 
 /** Calls `commit_1` until no check fails. Each round without success removes at least one transaction, and writes nothing. */
-async function write(link: Link, batch: Batch, options: WriterOptions): Promise<Result> {
+async function write(link: Link, batch: Batch, options: WriterOptions, weightMax: number): Promise<Result> {
   const session = await durableSession(link);
   const { history } = link;
   const pending = new Map<number, BatchTransaction>(batch.transactions.entries());
@@ -89,7 +95,7 @@ async function write(link: Link, batch: Batch, options: WriterOptions): Promise<
     const ofLast = [batch.number, JSON.stringify([...failures]), claim, unclaim];
     const calls = split(folded, options.callBytesMax).map(
       (part, i, { length }): Call =>
-        () => [history.counter, ...(i === length - 1 ? ofLast : OF_EARLIER_PART), ...commitArguments(part, options)],
+        () => [history.counter, ...(i === length - 1 ? ofLast : OF_EARLIER_PART), ...commitArguments(part, options, weightMax)],
     );
     const row = await call(link, session, calls, options);
     if ("cause" in row) return acknowledge(link, batch, await resolveDoubt(link, batch, row.cause, options));

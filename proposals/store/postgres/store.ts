@@ -69,7 +69,7 @@ export async function openPostgresStore(options: DatabaseStoreOptions): Promise<
 
 export function postgresBackend(link: Link, options: DatabaseStoreOptions): Backend & BatchWriter {
   const { changesMax = fixedLimits.changesKept, changesBytesMax = fixedLimits.changesBytesKept, resendMs = 5_000 } = options;
-  const { callBytesMax = CALL_BYTES_MAX } = options;
+  const { callBytesMax = CALL_BYTES_MAX, capacityBytes = null } = options;
   const read: Read = (name, values) => link.use((session) => session.read(name, values));
   const scan: Read = (name, values) => link.use((session) => session.scan(name, values));
   const hasLiveIndex = (): boolean => link.session()?.hasLiveIndex === true;
@@ -77,13 +77,13 @@ export function postgresBackend(link: Link, options: DatabaseStoreOptions): Back
     database: "PostgreSQL",
     processId: link.history.processId,
     session: () => link.session()?.number ?? null,
-    ...createBatchWriter(link, { changesMax, changesBytesMax, resendMs, callBytesMax }),
+    ...createBatchWriter(link, { changesMax, changesBytesMax, capacityBytes, resendMs, callBytesMax }),
     ...backendReads(read, hasLiveIndex),
     ...headReads(read),
     scans: backendReads(scan, hasLiveIndex),
     tombstones: tombstoneIndex(scan),
     moveNames: async () => false,
-    space: createSpaceReader(() => link.use(({ query, dialect }) => tableBytes(query, dialect)), options.capacityBytes ?? null),
+    space: createSpaceReader(() => link.use(({ query, dialect }) => tableBytes(query, dialect)), capacityBytes),
     close: async () => link.close(),
   };
 }

@@ -4,7 +4,7 @@
 -- scripts.ts prepends `call`, `openNames`, the constants in upper case, and all key names that do not come from KEYS.
 --
 -- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
--- ARGV: one flat list, built by pack.ts and encoded by values.ts. Five values describe the batch, and its groups follow. Each part begins
+-- ARGV: one flat list, built by pack.ts and encoded by values.ts. Six values describe the batch, and its groups follow. Each part begins
 -- with a header, which has the position after each of its lists:
 --   a group         7 values; the names of its small, large and absent records; tags; puts. Its transactions follow.
 --   a transaction   7 values; adds to the open set and to the state index; removals; appends; the digest delta in 4 parts, unless it is 0.
@@ -26,7 +26,7 @@ for i = 2, #ARGV, 2 do
     for j = 1, #more do batch[size + j] = more[j] end
   end
 end
-local number, place, wasSent, canWrite, changesState = unpack(batch, 1, 5)
+local number, place, wasSent, canWrite, changesState, keptBytesMax = unpack(batch, 1, 6)
 
 if canWrite then
   local known = call('HGET', outcomes, place)
@@ -92,7 +92,7 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
 end
 
 -- One MGET reads the claim, the totals that the batch changes, and the first small records of its first group.
-local at = 6
+local at = 7
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000
 local found, lastUsed, digest, keptCount, keptBytes
 if changesState then
@@ -100,6 +100,8 @@ if changesState then
   -- The number and the bytes of the changes that are kept. Either can be negative if `keptKey` was deleted while the stream had changes.
   digest, keptCount, keptBytes = found[4], string.match(found[5] or '0 0', '(%S+) (%S+)')
   keptCount, keptBytes = keptCount + 0, keptBytes + 0
+  keptBytesMax = keptBytesMax or CHANGES_BYTES_MAX
+  if keptBytesMax < keptBytes - TRIM_STEP_BYTES then keptBytesMax = keptBytes - TRIM_STEP_BYTES end
 else
   found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, unpack(batch, at + 7, lastSmall)), 3
 end
@@ -233,7 +235,7 @@ while batch[at] do
         -- The oldest changes are deleted while there are too many or too many bytes. The XADD does that, because a Redis user that was set
         -- up for an older build may use no other command for it.
         local lastDeleted
-        while keptCount > CHANGES_MAX or keptBytes > CHANGES_BYTES_MAX do
+        while keptCount > CHANGES_MAX or keptBytes > keptBytesMax do
           isKeptStale = true
           local oldest = call('XRANGE', changesKey, lastDeleted and '(' .. lastDeleted or '-', '+', 'COUNT', '8')
           if #oldest == 0 then
@@ -244,7 +246,11 @@ while batch[at] do
           lastDeleted = oldest[#oldest][1]
         end
         -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
-        if lastDeleted then
+        if change == '' then
+          -- No reader passes the mark of a snapshot, so it deletes all changes before it.
+          lastId = call('XADD', changesKey, 'MAXLEN', '=', '1', '0-*', 'c', change)
+          keptCount, keptBytes, isKeptStale = 1, 0, true
+        elseif lastDeleted then
           lastId = call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', change)
         else
           lastId = call('XADD', changesKey, '0-*', 'c', change)

@@ -29,6 +29,8 @@ export function packBatch(batch: Batch, { prefix, wasSent, argumentBytesMax }: P
   writeBoolean(writer, wasSent);
   writeBoolean(writer, writesAnything(batch));
   writeBoolean(writer, transactions.some(changesState));
+  if (batch.changesBytesMax === undefined) writeBoolean(writer, false);
+  else writeNumber(writer, batch.changesBytesMax);
   const order: (readonly Check[])[] = [];
   for (const group of groupsOf(transactions)) {
     const checks = packGroup(writer, group, prefix);

@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { CLAIM_MS, LARGE_CHANGE_BYTES } from "../backend.ts";
 import { outcomesName, recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX } from "../keys.ts";
+import { TRIM_STEP_BYTES } from "../retention.ts";
 import type { RedisStoreOptions } from "./options.ts";
 
 /** A script's source and its KEYS. */
@@ -77,6 +78,7 @@ export function scriptsFor({
     ...streamKeys,
     CHANGES_MAX: changesMax,
     CHANGES_BYTES_MAX: changesBytesMax,
+    TRIM_STEP_BYTES,
     POSITION_STORED_BYTES,
     CLAIM_MS,
     REMEMBERED_S: `${REMEMBERED_S}`,

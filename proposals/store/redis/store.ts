@@ -4,12 +4,13 @@ import { randomBytes } from "node:crypto";
 import type { Redis } from "ioredis";
 import { EpoxyError } from "../../../protocol/errors.ts";
 import { defaultFormats } from "../../../protocol/format.ts";
-import { defaultLimits } from "../../../protocol/limits.ts";
+import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
 import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
 import type { DatabaseStore } from "../database.ts";
 import { SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { createChecksumCodec, type RecordCodec } from "../record-codec.ts";
+import { changesBoundBytes } from "../retention.ts";
 import { createStore } from "../transaction.ts";
 import { checkAdvisories } from "./advisories.ts";
 import { createRedis } from "./connection.ts";
@@ -30,7 +31,12 @@ export type { RedisStoreOptions };
 
 /** @throws EpoxyError notReady when Redis is not reached within `connectMs`, badRequest when its URL is not valid */
 export async function openRedisStore(options: RedisStoreOptions): Promise<DatabaseStore> {
-  const { limits = defaultLimits, formats = defaultFormats, capacityBytes = null } = options;
+  const {
+    limits = defaultLimits,
+    formats = defaultFormats,
+    capacityBytes = null,
+    changesBytesMax = fixedLimits.changesBytesKept,
+  } = options;
   const prefix = options.prefix ?? "";
   const processId = `${options.processId}:${randomBytes(8).toString("hex")}`;
   const redis = createRedis({
@@ -70,7 +76,7 @@ export async function openRedisStore(options: RedisStoreOptions): Promise<Databa
     throw error;
   }
   const codec = createChecksumCodec({ limits, formats });
-  const store = createStore(redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes }), {
+  const store = createStore(redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes, changesBytesMax }), {
     ...options,
     counter: sender.counter(),
     limits,
@@ -100,9 +106,10 @@ type BackendParts = {
   readonly prefix: string;
   readonly processId: string;
   readonly capacityBytes: number | null;
+  readonly changesBytesMax: number;
 };
 
-function redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes }: BackendParts): Backend {
+function redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes, changesBytesMax }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
   const [open, digest] = [key(SETS.open), key(SETS.digest)];
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
@@ -120,13 +127,16 @@ function redisBackend({ codec, sender, scripts, redis, prefix, processId, capaci
   };
   /** The steps of the move sweep through the large set, so that each finds the names that have collected for its leaves. */
   let nextToMove: Buffer = Buffer.alloc(0);
+  const configuredBound = changesBoundBytes(changesBytesMax, capacityBytes);
+  /** maxmemory can change at any time, so the bound follows the measurements that the log's bound and the reserve take. */
+  let changesBound = configuredBound;
   return {
     database: "Redis",
     processId,
     session: sender.session,
     ...reads,
     ...createNameIndex({ ...reads, run, scripts, codec }),
-    commit: (batch) => sender.commit(batch),
+    commit: (batch) => sender.commit({ ...batch, changesBytesMax: changesBound }),
     async openMembers(after, limit) {
       const found = await sender.call([
         "ZRANGEBYLEX",
@@ -151,8 +161,16 @@ function redisBackend({ codec, sender, scripts, redis, prefix, processId, capaci
       nextToMove = next ?? nextToMove;
       return next !== null;
     },
-    space: () => readSpace((...command) => sender.call(command), capacityBytes),
-    quota: () => readQuota((...command) => sender.call(command)),
+    async space() {
+      const space = await readSpace((...command) => sender.call(command), capacityBytes);
+      changesBound = changesBoundBytes(configuredBound, space.capacityBytes);
+      return space;
+    },
+    async quota() {
+      const quota = await readQuota((...command) => sender.call(command));
+      changesBound = changesBoundBytes(configuredBound, quota.limitBytes);
+      return quota;
+    },
     async close() {
       sender.close();
       redis.disconnect();
