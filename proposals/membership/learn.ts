@@ -23,6 +23,7 @@ import { refreshProgress } from "../execution/progress.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
 import { gapsAfter } from "../sync/log-gaps.ts";
 import { backfillLog, storeCommits } from "./backfill.ts";
+import { clearChanges } from "./clear-changes.ts";
 import { loadMembers } from "./members.ts";
 import { fetchInstances, type Prefetch, pageAfter, prefetchPage, requestFrom, requestReply } from "./snapshot-requests.ts";
 import { allocateTransferId, assertCurrentTransfer, countPage, getTransfer } from "./transfer-state.ts";
@@ -85,6 +86,7 @@ async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Pro
   }
   // Delete nothing until the source has proved reachable.
   await requestReply(ctx, source, { kind: "snapshotChanges", after: "" }, "snapshotChangesOk");
+  await clearChanges(ctx, transferId);
   await clearState(ctx, transferId);
   const { position } = await requestReply(ctx, source, { kind: "snapshotChanges", after: "" }, "snapshotChangesOk");
   return { cursor: encode({ copy: transferId, stage: "records", position, after: "", pages: 0 }), copied: 0, done: false };
