@@ -6,6 +6,7 @@ import { createSummaryCache } from "../collect/summary-cache.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, expected, parseQuery } from "../http/json.ts";
+import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { LIST_MODES, listed } from "./lists.ts";
 import { cursorOf, keyOfCursor, prefixOf } from "./pages.ts";
@@ -16,7 +17,7 @@ const ENTRIES = ["values", "keys", "none"] as const;
 export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const cache = createSummaryCache(deps);
   app.addHook("onClose", async () => cache.close());
-  app.get("/gateway/collect", { config: { scope: "read" }, schema: { hide: true } }, async ({ originalUrl, headers }) => {
+  app.get("/gateway/collect", { config: { scope: "read" }, schema: { hide: true } }, async ({ originalUrl, headers }, reply) => {
     const query = parseQuery(originalUrl, PARAMETERS);
     const { separator = "", keysPerFolder = "1" } = query;
     const [read, entries] = [oneOf(query.read, LIST_MODES, "query.read"), oneOf(query.entries, ENTRIES, "query.entries")];
@@ -35,12 +36,13 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
     };
     const admit = input.read === "local" ? admission.readPage : admission.run;
     const page = await admit(() => collectPage(deps, cache, input));
-    return {
+    const body = {
       entries: page.entries.map((entry) => listed(entry, entries === "keys")),
       summary: page.summary,
       cursor: cursorOf(page.next),
       stream,
     };
+    return jsonPayload(reply, body, entries === "keys" ? 0 : valueBytesOf(page.entries));
   });
 }
 

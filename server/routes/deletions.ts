@@ -6,6 +6,7 @@ import { findDeletions } from "../changes/deletions.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { checkKey, entryToJson, expected, parseQuery } from "../http/json.ts";
+import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { prefixOf } from "./pages.ts";
 import { DeletionsResponse } from "./schemas/keys.ts";
 
@@ -21,16 +22,17 @@ export function addDeletionsRoute(app: FastifyInstance, deps: AppDeps, admission
     response: { 200: DeletionsResponse },
   };
   const options = { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify } as const;
-  app.get("/v1/deletions", options, async ({ originalUrl, permissions }) => {
+  app.get("/v1/deletions", options, async ({ originalUrl, permissions }, reply) => {
     const query = parseQuery(originalUrl, ["prefix", "key", "cursor"]);
     if (query.key !== undefined && query.prefix !== undefined) throw expected("query.key", "given without query.prefix");
     const start = query.key === undefined ? prefixOf(query.prefix) : checkKey(query.key, "query.key");
     checkPermission(permissions, "read", start);
     const isWanted = (key: string) => (query.key === undefined ? key.startsWith(start) : key === start);
     const { deletions, ...page } = await admission.readPage(() => findDeletions(deps, isWanted, query.cursor || undefined));
-    return {
+    const body = {
       deletions: deletions.map(({ atMs, lease, ...state }) => ({ ...entryToJson({ ...state, lease: lease ?? undefined }), atMs })),
       ...page,
     };
+    return jsonPayload(reply, body, valueBytesOf(deletions));
   });
 }

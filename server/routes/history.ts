@@ -7,6 +7,7 @@ import { previewOf } from "../console/value-preview.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { booleanOf, checkKey, expected, parseQuery, positiveOf, valueToJson } from "../http/json.ts";
+import { jsonPayload, valueBytesOf } from "../http/large-json.ts";
 import { timeoutOf } from "../http/request-headers.ts";
 import { LIST_MODES } from "./lists.ts";
 import { costOf } from "./read-mode.ts";
@@ -38,7 +39,7 @@ const schema = {
 
 export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: Admission): void {
   const options = { config: { scope: "read", checksKeys: true }, schema, serializerCompiler: () => JSON.stringify } as const;
-  app.get("/v1/history", options, async ({ originalUrl, headers, permissions }) => {
+  app.get("/v1/history", options, async ({ originalUrl, headers, permissions }, reply) => {
     const query = parseQuery(originalUrl, ["key", "version", "limit", "preview", "read", "cursor"]);
     const key = checkKey(query.key ?? "", "query.key");
     checkPermission(permissions, "read", key);
@@ -55,6 +56,7 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
       ...each,
       ...(isPreview ? previewOf(each) : { value: valueToJson(each.value), valueBytes: each.value?.length ?? null }),
     });
-    return { ...page, versions: page.versions.map(toJson), earlier: page.earlier && toJson(page.earlier) };
+    const body = { ...page, versions: page.versions.map(toJson), earlier: page.earlier && toJson(page.earlier) };
+    return jsonPayload(reply, body, isPreview ? 0 : valueBytesOf(page.versions));
   });
 }

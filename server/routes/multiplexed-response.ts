@@ -1,20 +1,20 @@
 /** The response stream of `POST /v1/joined`. */
 import type { OutgoingHttpHeaders } from "node:http";
 import type { FastifyReply } from "fastify";
-import type { Clock } from "../../proposals/ports.ts";
+import { jsonChunks } from "../http/large-json.ts";
 
 export type ResponseStream = {
   /** Lines that are ready in the same tick are coalesced into one write. */
   add(line: string): void;
   /**
-   * Serializes a large line only once the one before it is flushed, and in a turn of the event loop of its own. So a slow client holds one
+   * Serializes a large line only once the one before it is flushed, and over several turns of the event loop. So a slow client holds one
    * such line in memory, and other requests are served in between.
    */
-  addLarge(serialize: () => string): Promise<void>;
+  addLarge(start: string, json: () => unknown, end: string): Promise<void>;
   end(): void;
 };
 
-export function openResponse(reply: FastifyReply, clock: Pick<Clock, "sleep">, keepsAlive: boolean): ResponseStream {
+export function openResponse(reply: FastifyReply, keepsAlive: boolean): ResponseStream {
   reply.hijack();
   const { raw } = reply;
   raw.writeHead(200, {
@@ -43,10 +43,15 @@ export function openResponse(reply: FastifyReply, clock: Pick<Clock, "sleep">, k
       if (lines === "") process.nextTick(send);
       lines += line;
     },
-    addLarge(serialize) {
+    addLarge(start, json, end) {
       lastLarge = lastLarge.then(async () => {
-        await clock.sleep(0);
-        if (!raw.destroyed) await flush(serialize());
+        if (raw.destroyed) return;
+        const chunks: Buffer[] = [];
+        for await (const chunk of jsonChunks(json())) chunks.push(chunk);
+        if (raw.destroyed) return;
+        // The parts are written in one turn, so that no other line comes between them.
+        for (const part of [start, ...chunks]) raw.write(part);
+        await flush(end);
       });
       return lastLarge;
     },

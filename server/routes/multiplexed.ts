@@ -94,8 +94,8 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
     const status = carrier.isGone() ? CLIENT_CLOSED_REQUEST : response.status;
     const ended = { method, route, status, ms: deps.clock.monotonicMs() - startMs, headers: request.headers, instance: request.instance };
     for (const observe of observers) observe(ended);
-    const line = () => `{"request":${at},"status":${response.status},${wait}"body":${body ?? JSON.stringify(response.body())}}\n`;
-    return isLarge ? output.addLarge(line) : output.add(line());
+    const start = `{"request":${at},"status":${response.status},${wait}"body":`;
+    return isLarge ? output.addLarge(start, response.body, "}\n") : output.add(`${start}${body}}\n`);
   }
 
   const schema = {
@@ -115,7 +115,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   app.post(MULTIPLEXED_PATH, options, async (request, reply) => {
     parseQuery(request.originalUrl, []);
     const requests = parseList(request.body);
-    const output = openResponse(reply, deps.clock, app.server.listening && deps.isDraining?.() !== true && !deps.replica.isBackingOff());
+    const output = openResponse(reply, app.server.listening && deps.isDraining?.() !== true && !deps.replica.isBackingOff());
     const carrier: Carrier = {
       headers: request.headers,
       permissions: request.permissions,

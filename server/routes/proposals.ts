@@ -3,6 +3,7 @@ import { instanceName } from "../../protocol/ids.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
+import { jsonPayload } from "../http/large-json.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { idempotencyKeyOf, timeoutOf } from "../http/request-headers.ts";
 import { traceOf } from "../telemetry/trace.ts";
@@ -30,7 +31,10 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
       validatorCompiler: () => () => true,
       serializerCompiler: () => JSON.stringify,
     },
-    async (request) => (await propose(deps, admission, request)).body(),
+    async (request, reply) => {
+      const { body, dataBytes } = await propose(deps, admission, request);
+      return jsonPayload(reply, body(), dataBytes);
+    },
   );
 }
 

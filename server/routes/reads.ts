@@ -9,6 +9,7 @@ import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import { asList, asObject, onlyFields } from "../http/fields.ts";
 import { entryToJson, expected, keyFromJson, parseQuery } from "../http/json.ts";
+import { jsonPayload } from "../http/large-json.ts";
 import { createReadBudget, type ReadBudget, responseTooLarge } from "../http/read-budget.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
 import { timeoutOf } from "../http/request-headers.ts";
@@ -41,9 +42,9 @@ export function addReadsRoute(app: FastifyInstance, deps: AppDeps, admission: Ad
       serializerCompiler: () => JSON.stringify,
     },
     async (request, reply) => {
-      const { body } = await readKeys(deps, admission, request);
+      const { body, dataBytes } = await readKeys(deps, admission, request);
       reply.header("epoxy-replica", deps.replica.header(0).from);
-      return body();
+      return jsonPayload(reply, body(), dataBytes);
     },
   );
 }
