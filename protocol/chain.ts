@@ -51,18 +51,25 @@ function hashed(link: Omit<ChainLink, "hash">, hash: Hash): ChainLink {
 
 /** The text that a link's hash is made from: every field except the hash, in a fixed order. */
 export function linkText(link: Omit<ChainLink, "hash">): string {
-  const { epoch, voters, settled, members, previousHash } = link;
-  const title = numberOf(link) === 1 ? "epoxy config link" : `epoxy config link of format ${numberOf(link)}`;
-  return JSON.stringify([title, epoch, voters, settled.frontier, settled.listed, membersText(members), previousHash]);
+  return titleText(numberOf(link)) + fieldsText(link);
+}
+
+/** The text is a JSON list, and this is its start. */
+function titleText(format: number): string {
+  return format === 1 ? '["epoxy config link",' : `["epoxy config link of format ${format}",`;
+}
+
+function fieldsText({ epoch, voters, settled, members, previousHash }: Omit<ChainLink, "hash">): string {
+  return JSON.stringify([epoch, voters, settled.frontier, settled.listed, membersText(members), previousHash]).slice(1);
 }
 
 /** The link in the format that its hash shows, which a message does not name. null: the hash fits no format that this build knows. Step 19. */
 function verified(link: ChainLink, hash: Hash, formats: Formats): ChainLink | null {
-  for (const format of knownNumbers(formats)) {
-    const one = withFormat(link, format);
-    if (link.hash === hash(linkText(one))) return one;
-  }
-  return null;
+  // The members are the value of a key, so no real link has longer ones. They would be hashed once for each format.
+  if (membersText(link.members).length > fixedLimits.valueBytesMax) return null;
+  const fields = fieldsText(link);
+  const format = knownNumbers(formats).find((each) => link.hash === hash(titleText(each) + fields));
+  return format === undefined ? null : withFormat(link, format);
 }
 
 /** Whether `high` has every instance of `low`. */

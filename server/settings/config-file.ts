@@ -71,7 +71,7 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
   }
   const validator = Compile(FileSchema);
   if (validator.Check(json)) return json;
-  const errors = validator.Errors(json)[1].filter(({ keyword }) => keyword !== "additionalProperties");
+  const errors = validator.Errors(withFewReplicas(json))[1].filter(({ keyword }) => keyword !== "additionalProperties");
   for (const { keyword, instancePath, message, params } of errors.slice(0, 20)) {
     const fields = instancePath.slice(1).split("/");
     const where = fields.join(".").slice(0, 80) || "the whole file";
@@ -80,6 +80,12 @@ export function readConfigFile(path: string, readFile: ReadFile, problems: strin
     problems.push(`config file ${path}: ${where} ${keyword === "boolean" ? notKnown(fields) : complaint}`);
   }
   return {};
+}
+
+/** Finding errors is slow, and a reload runs on the thread that votes. One replica too many gives the same error as thousands. */
+function withFewReplicas(json: unknown): unknown {
+  const { replicas } = (json ?? {}) as { readonly replicas?: unknown };
+  return Array.isArray(replicas) ? { ...(json as object), replicas: replicas.slice(0, fixedLimits.membersMax + 1) } : json;
 }
 
 function notKnown(fields: readonly string[]): string {
