@@ -7,10 +7,10 @@ export async function measure<T>(work: () => Promise<T>): Promise<Cost & { reado
   const profiler = new GCProfiler();
   const before = getHeapStatistics();
   let [cpuMs, blockMs, externalBytes] = [0, 0, 0];
-  let [lastCpuMs, lastWallMs] = [processCpuMs(), performance.now()];
+  let [lastCpuMs, lastWallMs] = [usedCpuMs(), performance.now()];
   const endTurn = () => {
-    const [nowCpuMs, nowWallMs] = [processCpuMs(), performance.now()];
-    // CPU time includes V8's background threads, and wall time includes other processes. Each is an upper bound on the main thread's time.
+    const [nowCpuMs, nowWallMs] = [usedCpuMs(), performance.now()];
+    // CPU time may include V8's background threads, and wall time other processes. Each is an upper bound on the main thread's time.
     const turnMs = Math.min(nowCpuMs - lastCpuMs, nowWallMs - lastWallMs);
     cpuMs += turnMs;
     blockMs = Math.max(blockMs, turnMs);
@@ -30,7 +30,8 @@ export async function measure<T>(work: () => Promise<T>): Promise<Cost & { reado
   return { result, cpuMs, blockMs, allocatedBytes: heapBytes + externalBytes };
 }
 
-function processCpuMs(): number {
-  const { user, system } = process.cpuUsage();
+/** Node 20 has no CPU time for one thread. */
+function usedCpuMs(): number {
+  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage();
   return (user + system) / 1_000;
 }
