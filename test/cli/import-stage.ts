@@ -16,7 +16,8 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
       (name) => import(`../../cli/${name}.ts`),
     ),
   );
-  const { cluster, servers, urlOf } = await virtualDatacenters(t, deps);
+  // An import must request previous values, since older servers record none by default.
+  const { cluster, servers, urlOf } = await virtualDatacenters(t, deps, undefined, { omitPreviousValues: true });
   const root = mkdtempSync(join(tmpdir(), "epoxy-import-"));
   t.after(() => rmSync(root, { recursive: true }));
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
