@@ -9,6 +9,7 @@ import { IS_LIVE_KEY, KEY_OF_NAME, LIVE_INDEX } from "./tables.ts";
 
 export const HEAD_ROW = 2;
 export const LIVE_NAMES = "live_names_1";
+const SLICE_BYTES = 4 * 1024 * 1024;
 const IN_RANGE = "name >= lowest AND name < below";
 
 /** A stable function reads one snapshot. For `data` on Citus the gate does that job, and only a volatile function may take a lock. */
@@ -83,14 +84,17 @@ export function readFunctions(dialect: Dialect): string[] {
 /**
  * The changes between the places $1 and $2 that are consecutive in direction $3 from place $4, until they have $5 bytes. `length` does not
  * detoast a body. This is a statement, because a new function would not reach an existing schema.
+ *
+ * A large change comes in consecutive rows with the same name, since the driver decodes a row in one turn of the event loop.
  */
 export function changesWithin({ s }: Dialect): string {
-  return `SELECT found.* FROM (
+  return `SELECT o_kind, o_name, substring(o_bytes FROM slice_start FOR ${SLICE_BYTES}) FROM (
       SELECT coalesce(min(place) - 1, 0) AS above, count(*) AS most FROM (
         SELECT place, row_number() OVER w - 1 AS distance, sum(length(body)) OVER w - length(body) AS bytes_before
         FROM ${s}.changes WHERE place BETWEEN $1::int8 AND $2::int8 WINDOW w AS (ORDER BY place * $3::int8)
       ) sizes WHERE abs(place - $4::int8) = distance AND bytes_before < $5::int8
-    ) page, ${s}.changes_1(page.above, page.most) found`;
+    ) page, ${s}.changes_1(page.above, page.most) found,
+    generate_series(1, greatest(1, length(o_bytes)), ${SLICE_BYTES}) slice_start`;
 }
 
 export function firstPlace({ s }: Dialect): string {

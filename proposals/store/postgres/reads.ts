@@ -8,7 +8,7 @@ import { readTogether } from "../read-together.ts";
 import { TAG_BYTES } from "../record-codec.ts";
 import { bytea, byteaArray, DATA, LOG, nameOf, rowOf, textOf } from "./layout.ts";
 import { changesWithin, firstPlace, LIVE_NAMES } from "./read-functions.ts";
-import type { Read } from "./session.ts";
+import type { Read, ReadResult } from "./session.ts";
 
 const ANY_SIZE = 2 ** 31;
 /** No name in the state index starts with this byte. */
@@ -54,11 +54,20 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
       const { rows, head } = await (limit === 0
         ? read("changes_1", [0, 0])
         : read(changesWithin, [lowest, lowest + limit - 1, step, from, bytesMax]));
-      const entries = rows.map(([, , bytes]) => bytes as Buffer);
+      const entries = joinSlices(rows);
       return { last: Number(head[1]), entries: step > 0 ? entries : entries.reverse() };
     },
     firstPosition: async () => Number(textOf((await read(firstPlace, [])).rows[0]?.[1])),
   };
+}
+
+function joinSlices(rows: ReadResult["rows"]): Buffer[] {
+  const byPlace = new Map<string, Buffer[]>();
+  for (const [, name, bytes] of rows) {
+    const place = textOf(name);
+    byPlace.set(place, [...(byPlace.get(place) ?? []), bytes as Buffer]);
+  }
+  return [...byPlace.values()].map((slices) => (slices.length === 1 ? (slices[0] as Buffer) : Buffer.concat(slices)));
 }
 
 export function headReads(read: Read): Required<Pick<Backend, "openMembers" | "summary" | "digest" | "stateCount">> {
