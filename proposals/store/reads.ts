@@ -3,7 +3,7 @@ import type { RecordKind, Records } from "../../protocol/types.ts";
 import { LostRecord, type ScanStore } from "../ports.ts";
 import type { Backend, BackendReads } from "./backend.ts";
 import type { Cache } from "./cache.ts";
-import { createChangeStream } from "./change-stream.ts";
+import { createChangeStream, type StreamPorts } from "./change-stream.ts";
 import { recordName } from "./keys.ts";
 import type { LossDetector } from "./loss-detector.ts";
 import type { Decoded, RecordCodec } from "./record-codec.ts";
@@ -15,13 +15,13 @@ import { createStateIndex, type StateIndex } from "./state-index.ts";
  */
 const SHARED_BYTES_MIN = 1024;
 
-type Parts = Pick<Backend, "database" | "session"> & {
+type Parts = Pick<Backend, "database"> & StreamPorts & {
   readonly codec: RecordCodec;
   readonly cache: Cache;
   readonly detector: LossDetector;
 };
 
-export function createReads(backend: BackendReads, { codec, cache, detector, database, session }: Parts): ScanStore & StateIndex {
+export function createReads(backend: BackendReads, { codec, cache, detector, database, session, defer }: Parts): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();
   /** Reads that came together have the same bytes object: see read-together.ts. */
   function decodeShared(at: { readonly kind: RecordKind; readonly id: string; readonly name: string }, bytes: Uint8Array): Decoded {
@@ -51,6 +51,6 @@ export function createReads(backend: BackendReads, { codec, cache, detector, dat
       );
     },
     ...createStateIndex(backend),
-    ...createChangeStream(backend, codec, session),
+    ...createChangeStream(backend, codec, { session, defer }),
   };
 }

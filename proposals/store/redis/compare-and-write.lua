@@ -6,7 +6,7 @@
 -- KEYS: the outcomes of this process, and the counter. Redis refuses the whole call unless its user may write keys with both prefixes.
 -- ARGV: one flat list, built by pack.ts and encoded by values.ts. The batch comes first, and its groups follow. Each part begins
 -- with a header, which has the position after each of its lists:
---   the batch       6 values; the records that its commands found absent, for `findLost`.
+--   the batch       7 values; the records that its commands found absent, for `findLost`.
 --   a group         7 values; the names of its small, large and absent records; tags; puts. Its transactions follow.
 --   a transaction   7 values; adds to the open set and to the state index; removals; appends; the digest delta in 4 parts, unless it is 0.
 --   its removals    6 values; drops of records, open members and open ranges; adds and drops of tombstones; drops from the state index.
@@ -27,7 +27,7 @@ for i = 2, #ARGV, 2 do
     for j = 1, #more do batch[size + j] = more[j] end
   end
 end
-local number, place, wasSent, canWrite, changesState = unpack(batch, 1, 5)
+local number, place, wasSent, canWrite, changesState, keptBytesMax = unpack(batch, 1, 6)
 
 if canWrite then
   local known = call('HGET', outcomes, place)
@@ -93,8 +93,8 @@ local function staleChecks(list, names, large, absent, tags, found, lastUsed)
 end
 
 -- This precedes the writes, which would hide a loss.
-local at = batch[6]
-local lost = at > 7 and findLost(batch, 7, at)
+local at = batch[7]
+local lost = at > 8 and findLost(batch, 8, at)
 
 -- One MGET reads the claim, the totals that the batch changes, and the first small records of its first group.
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000
@@ -104,6 +104,8 @@ if changesState then
   -- The number and the bytes of the changes that are kept. Either can be negative if `keptKey` was deleted while the stream had changes.
   digest, keptCount, keptBytes = found[4], string.match(found[5] or '0 0', '(%S+) (%S+)')
   keptCount, keptBytes = keptCount + 0, keptBytes + 0
+  keptBytesMax = keptBytesMax or CHANGES_BYTES_MAX
+  if keptBytesMax < keptBytes - TRIM_STEP_BYTES then keptBytesMax = keptBytes - TRIM_STEP_BYTES end
 else
   found, lastUsed = call('MGET', earlyClaimKey, claimKey, lateClaimKey, unpack(batch, at + 7, lastSmall)), 3
 end
@@ -237,7 +239,7 @@ while batch[at] do
         -- The oldest changes are deleted while there are too many or too many bytes. The XADD does that, because a Redis user that was set
         -- up for an older build may use no other command for it.
         local lastDeleted
-        while keptCount > CHANGES_MAX or keptBytes > CHANGES_BYTES_MAX do
+        while keptCount > CHANGES_MAX or keptBytes > keptBytesMax do
           isKeptStale = true
           local oldest = call('XRANGE', changesKey, lastDeleted and '(' .. lastDeleted or '-', '+', 'COUNT', '8')
           if #oldest == 0 then
@@ -248,7 +250,11 @@ while batch[at] do
           lastDeleted = oldest[#oldest][1]
         end
         -- The positions are 0-1, 0-2 and so on without gaps, so that a reader notices what was deleted.
-        if lastDeleted then
+        if change == '' then
+          -- No reader passes the mark of a snapshot, so it deletes all changes before it.
+          lastId = call('XADD', changesKey, 'MAXLEN', '=', '1', '0-*', 'c', change)
+          keptCount, keptBytes, isKeptStale = 1, 0, true
+        elseif lastDeleted then
           lastId = call('XADD', changesKey, 'MINID', '=', string.format('0-%.0f', string.sub(lastDeleted, 3) + 1), '0-*', 'c', change)
         else
           lastId = call('XADD', changesKey, '0-*', 'c', change)
