@@ -2,14 +2,31 @@
 import { instanceName } from "../../protocol/ids.ts";
 import type { Deps, InstanceId, InstanceRecord } from "../../protocol/types.ts";
 import type { Context } from "../core/context.ts";
+import { about } from "../core/log-subject.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 
-/** "unknown": the deadline passed, or the replica stopped, before the instance had an outcome. */
-export type AwaitedOutcome = ProposalOutcome | { readonly kind: "unknown" };
+/** "unknown": the deadline passed, or the replica stopped, before the instance had an outcome. Or its payload is foreign. */
+export type AwaitedOutcome = Exclude<ProposalOutcome, { kind: "foreign" }> | { readonly kind: "unknown" };
+
+export const FOREIGN_PAYLOAD =
+  "another copy of this replica's store has proposed under its id, so the store was cloned or rolled back and must not vote: stop every copy, start one with an empty store, then run epoxy members rejoin";
+
+/** Called once the execution of an own instance is durable, also if its clients have timed out. */
+export function recordOutcome(ctx: Context, id: InstanceId, outcome: ProposalOutcome): void {
+  if (outcome.kind === "foreign") suspendForForeignPayload(ctx, id);
+  ctx.inFlight.complete(id, outcome);
+}
+
+/** This store lacks the promises that the other copy has made, so its votes could contradict them (PROPOSAL 56a). */
+function suspendForForeignPayload(ctx: Context, id: InstanceId): void {
+  if (ctx.votingGuard.unverifiedStorage === FOREIGN_PAYLOAD) return;
+  ctx.votingGuard.setUnverifiedStorage(FOREIGN_PAYLOAD);
+  about(ctx.log, { instance: id }).error({}, FOREIGN_PAYLOAD);
+}
 
 /**
  * Waits until any process of this replica has executed the instance, or until it is a Nop. Never throws. In this process, `conclude` in
- * execute.ts stores the outcome (`inFlight.complete`) and then ends the wait (`waiters.wake`).
+ * execute.ts stores the outcome (`recordOutcome`) and then ends the wait (`waiters.wake`).
  */
 export async function awaitOutcome(
   ctx: Context,
@@ -23,11 +40,13 @@ export async function awaitOutcome(
       const left = deadlineMs - ctx.clock.monotonicMs();
       if (left <= 0 || ctx.stop.signal.aborted) return { kind: "unknown" };
       await ctx.waiters.wait(id, left);
-      if (proposal.outcome !== null) return proposal.outcome;
       // Another process of this replica may have executed it.
-      const record = await readInstance(ctx, id);
-      const outcome = record === null ? null : proposalOutcomeOf(record);
-      if (outcome !== null) return outcome;
+      const record = proposal.outcome === null ? await readInstance(ctx, id) : null;
+      const outcome = record === null ? proposal.outcome : proposalOutcomeOf(record);
+      if (outcome === null) continue;
+      if (outcome.kind !== "foreign") return outcome;
+      suspendForForeignPayload(ctx, id);
+      return { kind: "unknown" };
     }
   } finally {
     ctx.inFlight.remove(id);

@@ -3,8 +3,10 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import type { SyncState } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId, Write } from "../../protocol/types.ts";
-import { type Context, requireIdentity } from "../core/context.ts";
+import { type Context, membersOf, requireIdentity } from "../core/context.ts";
+import type { Peer } from "../core/health.ts";
 import { notYetVerified } from "../core/voting-guard.ts";
+import { FOREIGN_PAYLOAD } from "../execution/outcome.ts";
 import type { Store } from "../ports.ts";
 
 /**
@@ -30,6 +32,7 @@ export async function assignIncarnation(ctx: Context): Promise<void> {
 
 /** Suspends voting until `verifyStorage` succeeds. Called after a reconnect, since the database may have come back with older data. */
 export function markUnverified(ctx: Context): void {
+  if (isRefuted(ctx)) return;
   ctx.votingGuard.setUnverifiedStorage(notYetVerified(ctx.store.database));
   // The peers' earlier syncs say nothing about the data that the database has now.
   ctx.health.invalidateSyncs();
@@ -39,23 +42,42 @@ export function markUnverified(ctx: Context): void {
 export async function verifyStorage(ctx: Context): Promise<void> {
   // Use the newest voters, which may have changed while this replica was offline.
   const link = ctx.identity.chain.at(-1);
-  if (link === undefined) return;
+  if (link === undefined || isRefuted(ctx)) return;
   const reports = link.voters.flatMap((id): PeerReport[] => {
     const peer = id === requireIdentity(ctx).self ? undefined : ctx.health.get(id);
     return peer?.sync == null ? [] : [{ id, sync: peer.sync, isCurrent: peer.syncMs !== null }];
   });
   const first = verdictOf(ctx, link.voters, reports);
-  if (first === null || (first === "verified" && ctx.votingGuard.unverifiedStorage === null)) return;
+  if (first === null) return nameSilentVoters(ctx, link.voters);
+  if (first === "verified" && ctx.votingGuard.unverifiedStorage === null) return;
   // Another process of this replica may have written what the voters have seen, so this transaction rereads the counter. Replies that
   // arrive meanwhile may reflect even later writes, and are left for the next call.
   const { suspensions } = ctx.votingGuard;
   await ctx.store.transact((tx) => tx.get("replica", ""));
   const verdict = verdictOf(ctx, link.voters, reports);
   // After a reconnect in the meantime, these replies do not vouch for the database.
-  if (verdict === null || (verdict === "verified" && ctx.votingGuard.suspensions !== suspensions)) return;
+  if (verdict === null || isRefuted(ctx) || (verdict === "verified" && ctx.votingGuard.suspensions !== suspensions)) return;
   const suspension = verdict === "verified" ? null : verdict.reason;
   if (suspension !== null && suspension !== ctx.votingGuard.unverifiedStorage) ctx.log.error({}, suspension);
   ctx.votingGuard.setUnverifiedStorage(suspension);
+}
+
+/** The counters of two copies of a store can be level, so they cannot lift the suspension for a foreign payload (PROPOSAL 56a). */
+function isRefuted(ctx: Context): boolean {
+  return ctx.votingGuard.unverifiedStorage === FOREIGN_PAYLOAD;
+}
+
+/** Adds the awaited voters to the reason for the suspension. If their addresses have changed, the wait would never end by itself. */
+function nameSilentVoters(ctx: Context, voters: readonly ReplicaId[]): void {
+  const waiting = notYetVerified(ctx.store.database);
+  if (ctx.votingGuard.unverifiedStorage?.startsWith(waiting) !== true) return;
+  const isSilent = (peer: Peer | undefined): boolean => peer?.syncMs === null && peer.outage?.isLogged === true;
+  const silent = membersOf(ctx)?.members.filter(({ id }) => voters.includes(id) && isSilent(ctx.health.get(id))) ?? [];
+  if (silent.length === 0) return;
+  // `/readyz` shows the reason without a token, so a password in a URL is left out.
+  const list = silent.map(({ name, peerUrl }) => `${name} (recorded at ${peerUrl.replace(/\/\/[^/]*@/, "//")})`).join(", ");
+  const reason = `${waiting}. It waits for ${list}. If the addresses have changed, restart with --peer-overrides NAME=URL,…`;
+  if (reason !== ctx.votingGuard.unverifiedStorage) ctx.votingGuard.setUnverifiedStorage(reason);
 }
 
 type PeerReport = { readonly id: ReplicaId; readonly sync: SyncState; readonly isCurrent: boolean };
