@@ -15,6 +15,7 @@ import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcom
 import { undecided } from "../core/read-instances.ts";
 import type { RecordRef, Transaction } from "../ports.ts";
 import { withDeleted } from "./deleted.ts";
+import { recordOutcome } from "./outcome.ts";
 import { withPrevious } from "./previous.ts";
 import { shareOf, touchedByExecuting } from "./touched.ts";
 
@@ -71,7 +72,7 @@ export function tryExecute(
   const { changes, bytes } = runComponents(ctx, tx, components);
   const outcomes = new Map<InstanceId, ProposalOutcome>();
   for (const { instance } of changes) {
-    if (!ctx.inFlight.proposals.has(instance)) continue;
+    if (ownerOf(instance) !== ctx.identity.replica?.self) continue;
     const record = getInstance(tx, instance);
     const outcome = record === null ? null : proposalOutcomeOf(record);
     if (outcome !== null) outcomes.set(instance, outcome);
@@ -191,7 +192,7 @@ function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
     const executed = result.kind === "done" ? [root] : result.changes.map((change) => change.instance);
     if (result.kind === "executed") {
       ctx.meter.observe("epoxy_execution_cycle_instances", result.largest);
-      for (const [id, outcome] of result.outcomes) ctx.inFlight.complete(id, outcome);
+      for (const [id, outcome] of result.outcomes) recordOutcome(ctx, id, outcome);
       for (const change of result.changes) {
         ctx.identity.onExecuted(change);
         ctx.onExecuted(change);
