@@ -100,7 +100,7 @@ function advise({ id, error, errorCode }: ReplicaProgress): string {
       return `It does not respond. Check that its server runs and can be reached at its peer URL. If the URL is wrong, ${correction}. Epoxy keeps trying, and other datacenters do not wait for this one. To abandon the change, send cancelReconfiguration.`;
     }
     case "votersAway":
-      return "Too few of the next voters are available. Start them, or remove those that will not come back. Epoxy keeps trying.";
+      return "Too few of the next voters are available. Start them, or remove those that will not come back. If one is stalled, epoxy status names the cause. Epoxy keeps trying.";
     case "noQuorum":
       return "Too few voters respond. Bring their datacenters back: every change of the members needs a majority of the current voters.";
     case "storeNotEmpty":

@@ -6,6 +6,7 @@ import { isVoter, linkOf, makeLink } from "../../protocol/chain.ts";
 import { chooseClose, reserveCloseBallot } from "../../protocol/cluster.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { newestAfter, numberOf } from "../../protocol/format.ts";
+import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { PeerReplyOf } from "../../protocol/messages.ts";
 import { thresholds } from "../../protocol/quorum.ts";
@@ -27,6 +28,7 @@ import { loadIdentity } from "../core/identity.ts";
 import { about } from "../core/log-subject.ts";
 import { quorumCall, type Replies } from "../core/quorum-call.ts";
 import { lagBehind, lagOf } from "../sync/catch-up.ts";
+import { fullAmong, type StalledAt, watchExecution } from "./stalled-voters.ts";
 
 const QUORUM_POLL_MS = 100;
 const NOTIFY_TIMEOUT_MS = 500;
@@ -83,9 +85,9 @@ async function beginEpochs(ctx: Context, options: Options, nextOf: (newest: Chai
     if (next === null) return newest.epoch;
     const isPresent = () => ctx.identity.chain.at(-1)?.epoch === newest.epoch && ctx.identity.replica?.epoch === newest.epoch;
     if (!isPresent()) continue;
-    await awaitQuorums(ctx, [newest.voters, next.voters], newest.epoch);
-    // Another driver may have begun an epoch with other voters meanwhile.
-    if (!isPresent()) continue;
+    await awaitQuorums(ctx, newest, next.voters, deadlineMs);
+    // Another driver may have begun an epoch with other voters meanwhile, or the change may have been cancelled.
+    if (!isPresent() || options.signal?.aborted) continue;
     // A removed replica may have been a member when this began. It must not vote: records are dropped without waiting for it.
     const removed = next.voters.filter((id) => membersOf(ctx)?.removed.includes(id));
     if (removed.length > 0) throw new EpoxyError("badRequest", `replica ${removed.join(", ")} was removed, and never votes again`);
@@ -94,27 +96,56 @@ async function beginEpochs(ctx: Context, options: Options, nextOf: (newest: Chai
 }
 
 /**
- * Step 3a: an epoch without a quorum could never decide anything, not even the next voters. So wait until a quorum of each group can vote.
- * A voter counts if it has responded since this call began, is not receiving a snapshot, and is not far behind: it can neither close nor
- * activate an epoch until it has executed everything.
+ * Step 3a: an epoch without a quorum could never decide anything, not even the next voters. So wait until a quorum of the present voters,
+ * and one of the next, can vote. A voter counts if it has responded since this call began, is not receiving a snapshot, and is not far
+ * behind. The quorum of the next voters must also be executing, since they activate their epoch only after the drain.
  */
-async function awaitQuorums(ctx: Context, groups: readonly (readonly ReplicaId[])[], epoch: Epoch): Promise<void> {
+async function awaitQuorums(ctx: Context, link: ChainLink, next: readonly ReplicaId[], deadlineMs = Infinity): Promise<void> {
   const startMs = ctx.clock.monotonicMs();
   // Allow time for a sync. This process may have just started, or may learn of a new member later than its siblings.
-  const untilMs = startMs + 2 * ctx.limits.suspectMs;
+  const syncMs = 2 * ctx.limits.suspectMs;
+  const stalledAt = await watchExecution(ctx, link.voters);
+  let full: readonly ReplicaId[] | null = null;
   for (;;) {
-    const isUnavailable = (id: ReplicaId) => !respondedSince(ctx, id, startMs) || epochOf(ctx, id) < epoch || isFarBehind(ctx, id);
-    const lacking = groups.find((voters) => voters.filter((id) => !isUnavailable(id)).length < thresholds(voters.length).slow);
-    if (lacking === undefined) return;
-    if (ctx.clock.monotonicMs() >= untilMs || ctx.stop.signal.aborted) {
+    const nowMs = ctx.clock.monotonicMs();
+    const sinceMs = Math.max(startMs, nowMs - syncMs);
+    const isUnavailable = (id: ReplicaId) => !respondedSince(ctx, id, sinceMs) || epochOf(ctx, id) < link.epoch || isFarBehind(ctx, id);
+    const lacking = [link.voters, next].find((voters) => !hasQuorumWithout(voters, voters.filter(isUnavailable)));
+    const away = next.filter((id) => stalledAt(id) !== null || isUnavailable(id));
+    const isOver = (untilMs: number) => nowMs >= untilMs || ctx.stop.signal.aborted;
+    if (lacking !== undefined) {
       const unavailable = lacking.filter(isUnavailable);
-      const need = thresholds(lacking.length).slow;
-      // Workers up to 0.3.0 match this message by "must be there".
-      const lack = `of the voters ${lacking.join(", ")} at least ${need} must be there, and ${unavailable.join(", ")} cannot be reached, are receiving a snapshot or are far behind`;
-      throw new EpoxyError("noQuorum", `${lack}; nothing was changed`, { away: unavailable });
+      const why = `${unavailable.join(", ")} cannot be reached, are receiving a snapshot or are far behind`;
+      if (isOver(startMs + syncMs)) throw votersAway(lacking, unavailable, why);
+    } else {
+      // An epoch that is frozen, or whose stores are full, takes no writes anyway. Only its end lets them resume.
+      const unwritable = link.voters.filter((id) => isUnavailable(id) || full?.includes(id));
+      if (hasQuorumWithout(next, away) || ctx.identity.replica?.frozen === true || !hasQuorumWithout(link.voters, unwritable)) return;
+      const why = describeStall(away, (id) => (isUnavailable(id) ? null : stalledAt(id)));
+      if (isOver(Math.min(deadlineMs, startMs + ctx.limits.stalledAfterMs))) throw votersAway(next, away, why);
+      const available = link.voters.filter((id) => !isUnavailable(id));
+      if (isOver(startMs + ctx.limits.suspectMs)) full ??= await fullAmong(ctx, available);
     }
     await ctx.clock.sleep(QUORUM_POLL_MS, ctx.stop.signal);
   }
+}
+
+function hasQuorumWithout(voters: readonly ReplicaId[], away: readonly ReplicaId[]): boolean {
+  return voters.length - away.length >= thresholds(voters.length).slow;
+}
+
+function votersAway(voters: readonly ReplicaId[], away: readonly ReplicaId[], why: string): EpoxyError {
+  // Workers up to 0.3.0 match this message by "must be there".
+  const need = `of the voters ${voters.join(", ")} at least ${thresholds(voters.length).slow} must be there`;
+  return new EpoxyError("noQuorum", `${need}, and ${why}; nothing was changed`, { away });
+}
+
+function describeStall(away: readonly ReplicaId[], stalledAt: StalledAt): string {
+  const causes = away.map((id) => {
+    const instance = stalledAt(id);
+    return instance === null ? `${id} is unavailable` : `${id} is stalled at instance ${instanceName(instance)}`;
+  });
+  return `${causes.join(", ")}: correct the cause that epoxy status names`;
 }
 
 function isFarBehind(ctx: Context, id: ReplicaId): boolean {
@@ -150,7 +181,7 @@ export async function renewAddresses(ctx: Context): Promise<void> {
   const moved = link.voters.filter((id) => urlIn(ctx.identity.members, id) !== urlIn(link.members, id));
   if (moved.length === 0) return;
   try {
-    await awaitQuorums(ctx, [link.voters], link.epoch);
+    await awaitQuorums(ctx, link, link.voters);
   } catch (error) {
     // The learner may still reach other voters, and the coordinator retries.
     if (error instanceof EpoxyError && error.details["away"] !== undefined) return;
@@ -166,7 +197,7 @@ export async function renewAddresses(ctx: Context): Promise<void> {
 export async function endEpoch(ctx: Context, link: ChainLink, isNeeded: () => boolean): Promise<boolean> {
   const isOpen = () => ctx.identity.chain.length === link.epoch && ctx.identity.replica?.frozen === false;
   if (!isOpen()) return false;
-  await awaitQuorums(ctx, [link.voters], link.epoch);
+  await awaitQuorums(ctx, link, link.voters);
   if (!isOpen() || !isNeeded()) return false;
   await renewEpoch(ctx, link);
   return true;
