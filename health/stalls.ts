@@ -17,7 +17,7 @@ export function stallsOf({ unexecuted, frozenEpoch }: Progress): Stall[] {
     stalls.push({
       kind: "execution",
       found: `log entry ${unexecuted.instance} is committed, but has not executed ${durationAndCause(unexecuted)}`,
-      remedy: `correct the cause, and it executes by itself. Do not change the members until then, because that would stop all writes. \`epoxy instance ${unexecuted.instance}\` shows it at every datacenter (docs/operating/monitoring.md, "Execution is stalled")`,
+      remedy: `correct the cause, and it executes by itself. A change of voters must wait until a majority of the next voters executes. \`epoxy instance ${unexecuted.instance}\` shows it at every datacenter (docs/operating/monitoring.md, "Execution is stalled")`,
     });
   if (frozenEpoch != null && frozenEpoch.sinceMs >= STALLED_AFTER_MS)
     stalls.push({

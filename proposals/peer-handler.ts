@@ -33,6 +33,7 @@ import { handleEndDigest } from "./membership/epoch-ends.ts";
 import type { LogBound } from "./membership/log-bound.ts";
 import { handleBeginLearning } from "./membership/members.ts";
 import { handleSnapshotChanges, handleSnapshotPage } from "./membership/snapshot.ts";
+import { handleIsFull, IS_FULL_POSITION } from "./membership/stalled-voters.ts";
 import { readLocal } from "./read/local.ts";
 import type { Relay } from "./recovery/relay.ts";
 import { assignIncarnation } from "./recovery/storage-check.ts";
@@ -219,6 +220,7 @@ async function handleReadIndex(ctx: Context, { epoch, footprints }: PeerRequestO
 }
 
 function handleChanges(ctx: Context, after: string): Promise<PeerReply> {
+  if (after === IS_FULL_POSITION) return handleIsFull(ctx);
   const epoch = parseEndPosition(after);
   return epoch === null ? handleSnapshotChanges(ctx, after) : handleEndDigest(ctx, epoch);
 }

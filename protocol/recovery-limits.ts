@@ -18,4 +18,6 @@ export const recoveryLimits = {
   hedgeEveryMs: 20,
   /** The slots beyond the last blocking instance that a hedge fetches. */
   hedgeFetchAhead: 64,
+  /** How long a change of voters waits for execution to advance, which may take a recovery. 0 turns that check off (RECONFIGURE 3a). */
+  stalledAfterMs: 10_000,
 } as const;

@@ -164,12 +164,12 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
   return process;
 }
 
-/** In some runs, some processes stand in for a build without PROPOSAL 24a and 51c. A restart may change the build, as an upgrade does. */
+/** In some runs, some processes stand in for a build without PROPOSAL 24a, 51c and the stall check. A restart may change the build. */
 function limitsOf(world: World, name: string): Limits {
   if (!world.rng.fork(`build of ${name}`).chance(world.olderShare)) return world.limits;
   world.coverage.count("build", "without 24a");
   // Inherited rather than copied, because the world's limits change during a run.
-  return Object.create(world.limits, { voterCommits: { value: 0 } });
+  return Object.create(world.limits, { voterCommits: { value: 0 }, stalledAfterMs: { value: 0 } });
 }
 
 /** A turn of the event loop in a saturated process. Requests arrive and the store changes while its reads wait for the end of it. */

@@ -362,6 +362,7 @@ test("75: a process does not hedge while it drains an epoch, and does again in t
   const { cluster, faults, count, stall, hedgesAfterRead } = await observed(t, { datacenters: 4 });
   faults.push(({ kind }) => kind === "recover" && "lost");
   await stall("other");
+  cluster.limits.stalledAfterMs = 0;
   const changed = cluster.replica(3).changeVoters([1, 2, 3], { timeoutMs: 15_000 });
   await sleep(1_000);
   assert.deepEqual([count(FETCHES), count(RECOVERIES)], [0, 0]);

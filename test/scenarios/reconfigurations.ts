@@ -33,7 +33,8 @@ export const reconfigurations: readonly Form[] = [
     pattern: /^(\S+) = change (\d+): voters ((?:\d+ ?)+)$/,
     async play(stage, [name, datacenter, voters]) {
       const node = stage.node(Number(datacenter));
-      const { ctx } = node;
+      // The scripts freeze with unfinished instances, as happens when these begin just after the check for a stall.
+      const ctx = { ...node.ctx, limits: { ...node.ctx.limits, stalledAfterMs: 0 } };
       const wanted = words(voters).map((id) => Number(id) as ReplicaId);
       call(
         stage,
