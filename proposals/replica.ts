@@ -30,6 +30,7 @@ import { formingProblem, onceFormed } from "./membership/formation.ts";
 import { bootstrap, changeMembers, loadMembers } from "./membership/members.ts";
 import { changeVoters, renewAddresses, upgradeFormat } from "./membership/reconfigure.ts";
 import { coordinatorOf, expect, reportStatus } from "./membership/report-status.ts";
+import { sendChain } from "./membership/send-chain.ts";
 import { createParts, type Parts } from "./parts.ts";
 import { handleEnvelope, refusalOf } from "./peer-handler.ts";
 import type { Ports } from "./ports.ts";
@@ -252,11 +253,9 @@ async function requestLearning(ctx: Context, input: Parameters<Replica["requestL
   await loadIdentity(ctx);
   await loadMembers(ctx);
   await renewAddresses(ctx);
-  const { reply } = await ctx.peers.requestUrl(
-    url,
-    id,
+  const reply = await sendChain(
+    async (request) => (await ctx.peers.requestUrl(url, id, request, { timeoutMs: ctx.limits.downloadTimeoutMs })).reply,
     { kind: "beginLearning", learnId, clusterName, links: ctx.identity.chain, sources },
-    { timeoutMs: ctx.limits.downloadTimeoutMs },
   );
   // Builds before formats only say that the links do not fit together.
   const hint = clusterFormat(ctx) === 1 ? "" : ` (a joining replica needs a build that knows format ${clusterFormat(ctx)} of the cluster)`;
