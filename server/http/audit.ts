@@ -6,19 +6,20 @@ import { hash } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP } from "node:net";
 import type { FastifyInstance } from "fastify";
+import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { InstanceId, Key } from "../../protocol/types.ts";
 import type { TokenPermissions } from "../access/tokens.ts";
-import type { AuditLog } from "../telemetry/audit-log.ts";
+import { AUDIT_STALLED, type AuditLog } from "../telemetry/audit-log.ts";
 import { routeOf } from "./errors.ts";
 import { type JsonBytes, keyToJson } from "./json.ts";
 import { inNamespace } from "./request-headers.ts";
 
 const FORWARDED_MAX = 8;
 const SAFE_METHODS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
-/** Characters that could break or disguise a line in a terminal. JSON escapes only some of them. */
-const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
+/** Control characters, line breaks, and the bidirectional controls that reorder text. They could disguise what a terminal shows. */
+const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\u202a-\u202e\u2066-\u2069]/u;
 
 type Outcome = "ok" | "partial" | "failed" | "denied" | "refused" | "unknown";
 /** Keys and prefixes have one character per byte. */
@@ -56,15 +57,17 @@ export type AuditedOperation = { readonly method: string; readonly route: string
 /** The pending line of one request. */
 export type AuditEntry = {
   note(details: AuditDetails): void;
-  /** Writes the line, at most once. */
-  end(status: number): void;
+  /** Call it before the request has any effect. @throws EpoxyError notReady if it needs a line, and the log is stalled */
+  admit(): void;
+  /** Writes the line, at most once. @returns what the response must wait for, if anything */
+  end(status: number): Promise<void> | undefined;
   /** Begins the entry of a request that is multiplexed in this one. */
   child(request: AuditedRequest, operation: AuditedOperation): AuditEntry;
 };
 export type Audit = {
   readonly log: AuditLog;
   /** The details that are known even if the handler has not run. It must not throw. */
-  readonly describe: (request: AuditedRequest, operation: AuditedOperation) => AuditDetails;
+  readonly describe: (request: AuditedRequest, operation: AuditedOperation, isDenied: boolean) => AuditDetails;
 };
 
 declare module "fastify" {
@@ -75,6 +78,10 @@ declare module "fastify" {
   interface FastifyContextConfig {
     /** The route changes nothing, although its method is not GET. */
     isRead?: true;
+    /** Only the body shows whether a request writes, so the route itself calls `admit`. */
+    mayBeRead?: true;
+    /** The line of a denial needs the keys in the body. So while the log is on, the route itself checks the scope of a known token. */
+    auditsBody?: true;
   }
 }
 
@@ -96,36 +103,51 @@ export function addAudit(app: FastifyInstance, audit: Audit): void {
     request.audit = beginEntry(audit, client, request, operation);
     done();
   });
+  app.addHook("preHandler", (request, _reply, done) => {
+    if (request.routeOptions.config.mayBeRead !== true) request.audit?.admit();
+    done();
+  });
   // Unlike `onResponse`, this hook runs before the response is sent, and also if the client has disconnected.
   app.addHook("onSend", (request, reply, payload, done) => {
-    request.audit?.end(reply.statusCode);
-    done(null, payload);
+    const written = request.audit?.end(reply.statusCode);
+    if (written === undefined) done(null, payload);
+    else written.then(() => done(null, payload)).catch(done);
   });
 }
 
 function beginEntry(audit: Audit, client: object, request: AuditedRequest, operation: AuditedOperation): AuditEntry {
   const noted: AuditDetails = { isRead: operation.isRead };
   let isEnded = false;
+  let written: Promise<void> | undefined;
   return {
     note: (details) => void Object.assign(noted, details),
     child: (inner, innerOperation) => beginEntry(audit, client, inner, innerOperation),
+    admit() {
+      if (noted.isRead || audit.log.isStalled?.() !== true) return;
+      Object.assign(noted, { outcome: "refused" });
+      throw new EpoxyError("notReady", `${AUDIT_STALLED}; nothing was proposed`);
+    },
     end(status) {
-      if (isEnded || (noted.isRead && outcomeOf(status) !== "denied")) return;
+      const isDenied = outcomeOf(status) === "denied";
+      if (isEnded || (noted.isRead && !isDenied)) return written;
       isEnded = true;
       const { headers, permissions, instance = null } = request;
-      const { keys = [], prefix, target, members, outcome, error, first = instance } = { ...audit.describe(request, operation), ...noted };
+      const details = { ...audit.describe(request, operation, isDenied), ...noted };
+      const { keys = [], prefix, target, members, outcome = outcomeOf(status), error, first = instance } = details;
       const idempotencyKey = headers["idempotency-key"]?.toString();
-      audit.log({
+      const fields = {
         tokenName: permissions?.[0]?.name ?? null,
         ...client,
         operation: `${operation.method} ${operation.route}`,
-        ...{ outcome: outcome ?? outcomeOf(status), status, error, target, members },
+        ...{ outcome, status, error, target, members },
         instance: first === null ? undefined : instanceName(first),
         replayed: first !== instance || undefined,
         idempotencyHash: idempotencyKey && hash("sha256", inNamespace(idempotencyKey, permissions ?? [])).slice(0, 16),
         prefix: prefix && printable(prefix),
         keys: keys.map((each) => ({ ...each, key: printable(each.key) })),
-      });
+      };
+      written = audit.log(fields, outcome === "denied" || outcome === "refused");
+      return written;
     },
   };
 }

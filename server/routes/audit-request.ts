@@ -4,22 +4,29 @@ import { MEMBER_NAME } from "../../protocol/parse-member.ts";
 import { type AuditDetails, type AuditedOperation, type AuditedRequest, actionOf } from "../http/audit.ts";
 import { ONE_KEY_ROUTE } from "../http/conditions.ts";
 import { percentDecode } from "../http/json.ts";
+import { describeCommands } from "./audit-commands.ts";
+import { parseProposal } from "./commands.ts";
 import { keyOfUrl } from "./kv.ts";
 
 /** The id of a lease, a replica or an instance. */
 const TARGET = /^([0-9a-f]{32}|\d{1,4}(\.\d{1,16})?)$/;
 
-export function describeRequest(request: AuditedRequest, operation: AuditedOperation): AuditDetails {
+export function describeRequest(request: AuditedRequest, operation: AuditedOperation, isDenied: boolean): AuditDetails {
   const { params, body } = request;
   const target = Object.values(params ?? {}).find((each): each is string => TARGET.test(String(each)));
   const members = operation.route.startsWith("/v1/cluster/") ? membersOf(body) : [];
-  return { ...keysOf(request, operation), ...(target !== undefined && { target }), ...(members.length > 0 && { members }) };
+  return { ...keysOf(request, operation, isDenied), ...(target !== undefined && { target }), ...(members.length > 0 && { members }) };
 }
 
-function keysOf({ originalUrl: url, permissions }: AuditedRequest, { method, route }: AuditedOperation): AuditDetails {
+function keysOf(
+  { originalUrl: url, permissions, body }: AuditedRequest,
+  { method, route }: AuditedOperation,
+  isDenied: boolean,
+): AuditDetails {
   try {
     const action = actionOf(method);
     if (route === ONE_KEY_ROUTE) return { keys: [{ key: keyOfUrl(url), action }] };
+    if (isDenied && route === "/v1/proposals") return describeCommands(parseProposal(body));
     // Some routes that write ignore their query, which must not put other keys into the log.
     if (method !== "GET" && route !== "/v1/kv") return {};
     const [, name, encoded = ""] = /[?&](key|prefix)=([^&]*)/.exec(url) ?? [];
@@ -28,7 +35,7 @@ function keysOf({ originalUrl: url, permissions }: AuditedRequest, { method, rou
     if (name === undefined || (name === "key" && permissions == null)) return {};
     return name === "key" ? { keys: [{ key: bytes, action }] } : { prefix: bytes };
   } catch {
-    // A malformed URL names no key.
+    // A malformed URL or body names no key.
     return {};
   }
 }

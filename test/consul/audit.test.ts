@@ -54,3 +54,15 @@ test("the gateway logs keys and outcomes, also where Consul's status hides them"
   await caller.send("PUT", "/v1/kv/app/a", "secret");
   assertFields(one(), keyed("unknown", "set", "app/a"));
 });
+
+test("a gateway with a stalled audit log refuses writes with a status that clients retry, and serves reads", async (t) => {
+  const { caller, auditLog, one } = await audited(t);
+  auditLog.isStalled = () => true;
+  const txn = (verb) => ["/v1/txn", JSON.stringify([{ KV: { Verb: verb, Key: "app/a" } }])];
+  for (const request of [["/v1/kv/app/a", "secret"], txn("set")]) {
+    await caller.send("PUT", ...request);
+    assertFields(one(), { status: 500, outcome: "refused" });
+  }
+  assert.equal((await caller.send("PUT", ...txn("check-not-exists"))).status, 200);
+  assert.equal((await caller.send("GET", "/readyz")).status, 503);
+});

@@ -191,3 +191,26 @@ test("config check warns of a file that cannot be opened, and creates none", asy
     [true, true, false, false],
   );
 });
+
+test("a write that is denied for its scope has the keys of its body, and is denied even if that is malformed", async (t) => {
+  const { tokens, lineOf } = await audited(t);
+  tokens.set([{ ...TOKENS[1], scope: "read" }]);
+  const body = { commands: [set("app/a")] };
+  for (const [expected, ...request] of [
+    ["denied, set app/a", "/v1/proposals", body],
+    ["denied, set app/a", "/v1/joined", { requests: [{ method: "POST", path: "/v1/proposals", body }] }],
+    ["denied", "/v1/proposals", "{secret", { "content-type": "application/json" }],
+    ["denied", "/v1/proposals", body, as("unknown")],
+  ])
+    assert.equal(brief(await lineOf("POST", ...request)), expected);
+});
+
+test("words with joiners stay searchable, and other invisible characters are JSON escapes", async (t) => {
+  const file = join(configFolder(t, {}, {}).folder, "audit.log");
+  const { app } = fakeApp({ auditLog: openAuditLog(file, createLogger({ level: "silent" })) });
+  t.after(() => app.close());
+  const keys = ["می\u200cخواهم", "👩\u200d💻", "a\u200bb\u{e0067}"];
+  await app.inject({ method: "POST", url: "/v1/proposals", payload: { commands: keys.map(set) } });
+  const line = readFileSync(file, "utf8");
+  for (const text of [keys[0], keys[1], "a\\u200bb\\udb40\\udc67"]) assert.ok(line.includes(`"key":"${text}"`), line);
+});
