@@ -78,7 +78,7 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
   guardRequests(app, deps);
   addKvRoutes(app, deps);
   addSessionRoutes(app, deps);
-  addStatusRoutes(app, deps, registry);
+  addStatusRoutes(app, deps, registry, options.auditLog);
   app.addHook("onReady", async () => void Promise.all([changes.run(), reaper.run()]));
   app.addHook("preClose", async () => queries.drain());
   app.addHook("onClose", () => epoxy.client.close());

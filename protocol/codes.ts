@@ -12,6 +12,7 @@ export const PROBLEM_CODES = [
   "storeUnreachable",
   "storeUnsafe",
   "storeFull",
+  "auditStalled",
   "shuttingDown",
   "temporalUnreachable",
 ] as const;

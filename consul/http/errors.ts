@@ -16,6 +16,7 @@ function refusalOf(error: unknown, request: FastifyRequest): Refusal {
   if (error instanceof EpoxyError && error.code === "forbidden") return new Refusal(403, `Permission denied: ${error.message}`);
   // Consul's Go client retries 500, but takes 503 and 504 as final.
   if (error instanceof RequestError) return new Refusal(500, explain(error));
+  if (error instanceof EpoxyError && error.code === "notReady") return new Refusal(500, error.message);
   const { statusCode = 500, message } = error as FastifyError;
   if (statusCode === 413) return tooLarge(request.routeOptions.bodyLimit);
   if (statusCode < 500) return new Refusal(statusCode, message);

@@ -47,9 +47,10 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   );
   app.delete("/v1/kv/*", { config: { scope: "write" } }, async (_request, reply) => sendJson(reply, await remove(deps, reply)));
   // The limit leaves room for base64 and for the keys.
-  app.put("/v1/txn", { config: { scope: "read" }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
+  app.put("/v1/txn", { config: { scope: "read", mayBeRead: true }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
     const [operations, parameters] = [parseTransaction(bodyOf(request)), parametersOf(request)];
     request.audit?.note({ ...describeOperations(operations), isRead: operations.every(isRead) });
+    request.audit?.admit();
     const allowsStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
     const { errors, pairs, isStale } = await execute(deps, reply, operations, allowsStale ? transactStale : transact);
     withQueryHeaders(deps, reply, isStale);

@@ -1,10 +1,16 @@
 /** The routes that Consul's clients call when they start, and those for probes and Prometheus. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import type { Registry } from "prom-client";
+import { AUDIT_STALLED, type AuditLog } from "../../server/telemetry/audit-log.ts";
 import { checkAccess } from "./access.ts";
 import { checkDatacenter, parametersOf, type RouteDeps, sendJson } from "./request.ts";
 
-export function addStatusRoutes(app: FastifyInstance, { changes, datacenter, node }: RouteDeps, registry: Registry): void {
+export function addStatusRoutes(
+  app: FastifyInstance,
+  { changes, datacenter, node }: RouteDeps,
+  registry: Registry,
+  auditLog: AuditLog | undefined,
+): void {
   const inDatacenter = { onRequest: async (request: FastifyRequest) => checkDatacenter(parametersOf(request), datacenter) };
   // Clients take a leader as the sign of a quorum.
   app.get("/v1/status/leader", inDatacenter, ({ host }, reply) => sendJson(reply, changes.isFresh() ? host : ""));
@@ -16,6 +22,7 @@ export function addStatusRoutes(app: FastifyInstance, { changes, datacenter, nod
   // These two have the bodies of a server's, so that `epoxy health` can probe a gateway.
   app.get("/healthz", async () => ({ status: "ok" }));
   app.get("/readyz", async (_request, reply) => {
+    if (auditLog?.isStalled?.()) return reply.code(503).send({ ready: false, error: { message: AUDIT_STALLED } });
     const error = { message: "the gateway reaches no datacenter that has a quorum: see its log, and epoxy status" };
     return changes.isFresh() ? { ready: true } : reply.code(503).send({ ready: false, error });
   });

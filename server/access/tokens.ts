@@ -45,9 +45,10 @@ export function requireToken(app: FastifyInstance, tokens: Live<readonly ApiToke
   const permissionsOf = createTokenCheck(tokens);
   // Fastify shares the initial value between requests. Routes without a scope never read it.
   app.decorateRequest("permissions", null as unknown as TokenPermissions);
-  return (request, _reply, { scope, checksKeys = false }) => {
+  return (request, _reply, { scope, checksKeys = false, auditsBody = false }) => {
     if (scope === undefined) return;
     request.permissions = permissionsOf(request.headers.authorization);
+    if (auditsBody && request.audit !== undefined) return;
     if (checksKeys) checkScope(request.permissions, scope);
     else checkPermission(request.permissions, scope, "");
   };

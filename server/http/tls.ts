@@ -115,7 +115,7 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
   app.addHook("onRequest", ({ raw, routeOptions, audit }, reply, done) => {
     if (policy.exempt.includes(routeOptions.url ?? "") || !app.rejectUntrusted(raw.socket)) return done();
     audit?.note({ error: "untrustedCertificate" });
-    audit?.end(401);
+    void audit?.end(401);
     reply.hijack();
     // Discards the body, so that a client that is still sending it gets to read the response.
     raw.resume();

@@ -71,6 +71,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
       checkCluster(request.headers, deps.replica);
       checkScope(carrier.permissions, handler.scope);
       checkIgnoredHeaders(method, route, request.headers);
+      audit?.admit();
       response = await handler.run(routeRequest);
     } catch (error) {
       const failed = { method, route, instance: request.instance };
@@ -84,7 +85,8 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
       const body = () => errorBody(refusal.code, refusal.message, refusal.details);
       response = { status: ERRORS[refusal.code].status, dataBytes: 0, isRead: false, body };
     }
-    audit?.end(response.status);
+    const written = audit?.end(response.status);
+    if (written !== undefined) await written;
     // A large response would block those behind it, and a read is safe to resend on its own. A write has been executed by now, so it
     // gets its response whatever the size.
     const body = response.dataBytes > LINE_MAX ? null : JSON.stringify(response.body());
@@ -108,7 +110,7 @@ export function addMultiplexedRoute(app: FastifyInstance, deps: AppDeps, { admis
   };
   const options: RouteShorthandOptions = {
     // Each of the requests has its own cost and scope.
-    config: { scope: "read", checksKeys: true, cost: () => "cheap" },
+    config: { scope: "read", checksKeys: true, mayBeRead: true, cost: () => "cheap" },
     schema,
     validatorCompiler: () => () => true,
   };

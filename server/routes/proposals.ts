@@ -1,6 +1,7 @@
 import type { FastifyInstance } from "fastify";
 import { instanceName } from "../../protocol/ids.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
+import { checkScope } from "../access/tokens.ts";
 import type { Admission } from "../http/admission.ts";
 import type { AppDeps } from "../http/app-deps.ts";
 import type { RouteRequest, RouteResponse } from "../http/request.ts";
@@ -17,7 +18,12 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
   app.post(
     "/v1/proposals",
     {
-      config: { scope: "write", checksKeys: true, cost: () => "shared" },
+      config: { scope: "write", checksKeys: true, auditsBody: true, cost: () => "shared" },
+      // A token without the scope is denied whatever else is wrong with its request, as it is without the audit log.
+      errorHandler(error, { permissions }) {
+        if (permissions !== null) checkScope(permissions, "write");
+        throw error;
+      },
       schema: {
         tags: ["kv"],
         operationId: "propose",
@@ -36,6 +42,7 @@ export function addProposalRoutes(app: FastifyInstance, deps: AppDeps, admission
 
 /** @throws EpoxyError badRequest, and what `Replica.propose` throws */
 export async function propose(deps: AppDeps, admission: Admission, request: RouteRequest): Promise<RouteResponse> {
+  checkScope(request.permissions, "write");
   const commands = parseProposal(request.body);
   request.audit?.note(describeCommands(commands));
   if (!mayWriteAllKeys(request.permissions)) await checkCommands(deps, request.permissions, commands);

@@ -161,12 +161,16 @@ export type Metrics = { readonly meter: Meter; readonly registry: Registry };
  * @param report called when the metrics are scraped; null while there is no replica, as in a worker before its start
  * @param storeTakesWrites called then, too, since a replica's own report does not change when it loses its store or that is full
  */
-export function createMetrics(report: () => ReplicaReport | null, storeTakesWrites: () => boolean = () => true): Metrics {
+export function createMetrics(
+  report: () => ReplicaReport | null,
+  storeTakesWrites: () => boolean = () => true,
+  isAuditStalled: () => boolean = () => false,
+): Metrics {
   const registry = new Registry();
   addRuntimeMetrics(registry);
   const recorders = { counter: new Map<string, Recorder>(), histogram: new Map<string, Recorder>() };
   for (const [name, spec] of Object.entries<MetricSpec>(METRICS)) recorders[spec.type].set(name, register(registry, name, spec));
-  registerGauges(registry, report, storeTakesWrites);
+  registerGauges(registry, report, storeTakesWrites, isAuditStalled);
 
   /** A wrong name or label is a bug of ours, and is only counted: it must not make a proposal fail. */
   const add = (record: Recorder | undefined, name: string, labels: Labels, value: number) => {
@@ -217,7 +221,12 @@ export function addStoreGauges(registry: Registry, store: Pick<DatabaseStore, "d
   });
 }
 
-function registerGauges(registry: Registry, report: () => ReplicaReport | null, storeTakesWrites: () => boolean): void {
+function registerGauges(
+  registry: Registry,
+  report: () => ReplicaReport | null,
+  storeTakesWrites: () => boolean,
+  isAuditStalled: () => boolean,
+): void {
   const gauge = (name: string, help: string, read: (report: ReplicaReport) => number) =>
     new Gauge({
       name,
@@ -231,7 +240,9 @@ function registerGauges(registry: Registry, report: () => ReplicaReport | null, 
   gauge("epoxy_epoch", "The epoch in which this replica takes part. 0 while it is in no cluster or receives a snapshot.", (r) => r.epoch);
   gauge("epoxy_voters", "Number of voters in that epoch.", (r) => r.voters.length);
   gauge("epoxy_quorum", "1 while this replica can reach a quorum.", (r) => (r.quorum ? 1 : 0));
-  gauge("epoxy_ready", "1 while this replica takes proposals.", (r) => (r.problems.length === 0 && storeTakesWrites() ? 1 : 0));
+  gauge("epoxy_ready", "1 while this replica takes proposals.", (r) =>
+    r.problems.length === 0 && storeTakesWrites() && !isAuditStalled() ? 1 : 0,
+  );
   const writable = () => (storeTakesWrites() ? 1 : 0);
   gauge("epoxy_store_writable", "1 while this process can use its store, and the store accepts writes.", writable);
   gauge("epoxy_redis_writable", "The older name of `epoxy_store_writable`. It has the same value, also with PostgreSQL.", writable);

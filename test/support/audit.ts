@@ -13,7 +13,7 @@ export function recordAudit() {
     assert.equal(taken.length, 1, JSON.stringify(taken));
     return taken[0];
   };
-  return { auditLog: (fields: object) => void lines.push(JSON.stringify(fields)), take, one };
+  return { auditLog: async (fields: object) => void lines.push(JSON.stringify(fields)), take, one };
 }
 
 /** Collects the routes of the Fastify applications that are created from now on, each with a URL that it matches. */
