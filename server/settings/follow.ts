@@ -90,10 +90,10 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
   };
 
   // SIGHUP must not end a server that still waits for its store, nor a worker. So this is called before they wait for anything.
+  const onHangup = () => void enqueue("signal");
+  process.on("SIGHUP", onHangup);
+  signal?.addEventListener("abort", () => process.off("SIGHUP", onHangup));
   if (settings.files.length > 0) {
-    const onHangup = () => void enqueue("signal");
-    process.on("SIGHUP", onHangup);
-    signal?.addEventListener("abort", () => process.off("SIGHUP", onHangup));
     pollFiles({
       files: () => accepted.files.filter((file) => !isKept(file)),
       hasFailed: () => refusal !== null,

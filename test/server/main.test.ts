@@ -10,11 +10,7 @@ import { freePort } from "../support/ports.ts";
 import { startRedis } from "../support/redis.ts";
 import { until } from "../support/steady-cluster.ts";
 
-test("SIGHUP does not end a process that has a file to reload, however early it comes", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "epoxy-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  const config = join(folder, "epoxy.json");
-  writeFileSync(config, "{}");
+test("SIGHUP does not end a process that still waits for its store, even without a file to reload", async (t) => {
   const before = process.listeners("SIGHUP");
   t.after(() => {
     for (const listener of process.listeners("SIGHUP")) if (!before.includes(listener)) process.off("SIGHUP", listener);
@@ -22,7 +18,7 @@ test("SIGHUP does not end a process that has a file to reload, however early it 
   // Redis is not there, so it never gets as far as its own signal handlers. A fast clock shortens the connect timeout.
   const now = performance.now.bind(performance);
   t.mock.method(performance, "now", () => 100 * now());
-  const flags = { config, redis: `redis://127.0.0.1:${await freePort()}`, logLevel: "silent" };
+  const flags = { redis: `redis://127.0.0.1:${await freePort()}`, logLevel: "silent" };
   const starting = runServer(loadSettings({ flags, environment: {} }));
   assert.equal(process.listenerCount("SIGHUP"), before.length + 1);
   await assert.rejects(starting, /cannot be reached/);
