@@ -28,6 +28,8 @@ export type ProcessOptions = {
   readonly build: string;
   /** A human-readable name for this process, unique within its datacenter. */
   readonly processName: string;
+  /** Peer URLs by member name, in place of the recorded ones. A wrong one is harmless, since a replica refuses requests for another. */
+  readonly peerOverrides?: ReadonlyMap<string, string>;
   /**
    * Called once with an InvariantViolation: our own code is wrong, so this process must not go on. Without this function the error is thrown
    * where nothing catches it, which ends the process too.
@@ -39,7 +41,7 @@ export function createContext(ports: Ports, options: ProcessOptions, upcalls: Up
   const stopIfInvariantViolated = stopperOf(options);
   const failures = { stopIfInvariantViolated, logFailure: createFailureLog(ports.log, ports.clock) };
   const stop = createStop();
-  const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx) });
+  const identity = createIdentity({ ...ports, onMembersChanged: () => setAddresses(ctx, options) });
   const votingGuard = createVotingGuard(identity, ports.store.database);
   const executed = createExecutedSet();
   const blocked = createBlocked(ports.clock);
@@ -101,13 +103,13 @@ function watched(store: Store, stopIfInvariantViolated: Context["stopIfInvariant
  * Sets the addresses of all members and of the voters of the two newest links. The addresses under the members key are newer than those in
  * the chain, unless this replica is behind and has yet to execute the newest members.
  */
-function setAddresses(ctx: Context): void {
+function setAddresses(ctx: Context, { peerOverrides }: ProcessOptions): void {
   const addresses = new Map<ReplicaId, string>();
   const { chain, members, replica } = ctx.identity;
   const links = chain.slice(-2).map((link) => link.members);
   const isBehind = (chain.at(-1)?.epoch ?? 0) > (replica?.epoch ?? 0);
   const lists = isBehind ? [members, ...links] : [...links, members];
-  for (const list of lists) for (const { id, peerUrl } of list?.members ?? []) addresses.set(id, peerUrl);
+  for (const list of lists) for (const { id, name, peerUrl } of list?.members ?? []) addresses.set(id, peerOverrides?.get(name) ?? peerUrl);
   for (const id of members?.removed ?? []) addresses.delete(id);
   if (replica !== null) addresses.delete(replica.self);
   ctx.peers.setAddresses(addresses);

@@ -25,6 +25,7 @@ import { databaseOf, printableStoreUrl } from "./settings/store.ts";
 import { openStore } from "./store/open.ts";
 import { createPermissions, type Permissions, repeatCheck } from "./store/permissions.ts";
 import { createSafetyCheck, keepChecking, type SafetyCheck } from "./store/safety-check.ts";
+import { type AuditLog, openAuditLog } from "./telemetry/audit-log.ts";
 import { failpoint } from "./telemetry/failpoint.ts";
 import { createLogger } from "./telemetry/log.ts";
 import { addStoreGauges, createMetrics, type Metrics } from "./telemetry/metrics.ts";
@@ -41,6 +42,8 @@ export type Components = {
   /** The settings that can be reloaded while the process runs. */
   readonly liveSettings: ReturnType<typeof followSettings>;
   readonly log: ReturnType<typeof createLogger>;
+  /** Absent in a worker, and while the audit log is off. */
+  readonly auditLog: AuditLog | undefined;
   readonly metrics: Metrics;
   readonly store: DatabaseStore;
   readonly safetyCheck: SafetyCheck;
@@ -63,9 +66,11 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const log = createLogger({ level: settings.logLevel, fields: { role, name: settings.name }, self: () => replica?.report() ?? null });
   for (const warning of settings.warnings) log.warn({}, warning);
   const liveSettings = followSettings({ settings, again, log });
+  const auditLog = role === "server" ? openAuditLog(settings.auditLog, log) : undefined;
   const metrics = createMetrics(
     () => replica?.report() ?? null,
     () => store.reachable() && safetyCheck.full() === null,
+    auditLog?.isStalled,
   );
   const { meter } = metrics;
   const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
@@ -125,6 +130,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       build,
       // Containers may share the name of their machine, and each has a process 1.
       processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
+      peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
       loops: role === "server" ? "all" : "sync",
       onFatal: (error) => (error instanceof Contradiction ? reportContradiction(error, log, meter) : failStop(error, log)),
     },
@@ -139,6 +145,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     liveSettings,
     build,
     log,
+    auditLog,
     metrics,
     store,
     safetyCheck,

@@ -7,6 +7,7 @@ import { parseAuditLog } from "../telemetry/audit-log.ts";
 import { LOG_LEVELS, type LogLevel } from "../telemetry/log.ts";
 import { parseListen } from "./listen.ts";
 import { parseOrigins } from "./origins.ts";
+import { parsePeerOverrides } from "./peer-overrides.ts";
 import { type Declaration, dashed, type Kind, SETTINGS, type SettingWith, variableOf } from "./table.ts";
 
 type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
@@ -25,6 +26,7 @@ export const KINDS = {
   listen: { schema: Text, parse: (text, { what, problems }) => parseListen(what, text, problems) },
   hosts: { schema: List, parse: parseHosts },
   origins: { schema: List, parse: parseOrigins },
+  peers: { schema: List, parse: parsePeerOverrides },
   logLevel: { schema: Text, parse: parseLogLevel },
   auditLog: { schema: Text, parse: (text, { problems }) => parseAuditLog(text, problems) },
 } satisfies Record<Kind, { readonly schema: TSchema; readonly parse: (text: string, context: Context) => unknown }>;

@@ -4,7 +4,8 @@
  */
 
 /** kinds.ts has the parser of each kind, and its type in the config file. */
-export type Kind = "text" | "boolean" | "milliseconds" | "size" | "name" | "listen" | "hosts" | "origins" | "logLevel" | "auditLog";
+export type Kind =
+  "text" | "boolean" | "milliseconds" | "size" | "name" | "listen" | "hosts" | "origins" | "logLevel" | "auditLog" | "peers";
 
 export type Declaration = {
   /** With a kind, the parsed value becomes a property of `Settings`. Without one, the setting is text that `loadSettings` interprets. */
@@ -34,6 +35,7 @@ export const SETTINGS = {
   apiUrl: { arg: "<url>", help: "the address for clients" },
   peerListen: { ...listen, default: "127.0.0.1:7111", help: "listen here for the other datacenters (default %s)" },
   peerUrl: { arg: "<url>", help: "the address for the other datacenters" },
+  peerOverrides: { kind: "peers", default: "", arg: "<list>", help: "if all addresses have changed: reach the members at NAME=URL,…" },
   apiTlsCert: { arg: "<file>", help: "TLS for clients: the certificate (PEM)" },
   apiTlsKey: { arg: "<file>", help: "and its key" },
   apiTlsCa: { arg: "<file>", help: "require client certificates from this CA" },

@@ -126,6 +126,7 @@ function inFile(text: string): unknown {
 }
 
 function sampleOf(field: string): string {
+  if (field === "peerOverrides") return "paris=http://127.0.0.1:1";
   if (field.endsWith("Ms")) return "1500";
   if (field === "auditLog") return "stdout";
   if (field === "storeCapacity") return "50GiB";
