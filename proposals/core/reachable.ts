@@ -2,8 +2,13 @@
 import { EpoxyError } from "../../protocol/errors.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import type { ReplicaId } from "../../protocol/types.ts";
+import { StoreInDoubt } from "../ports.ts";
+import { within } from "../timers.ts";
 import { type Context, currentLink } from "./context.ts";
 import { isReceivingSnapshot } from "./identity-cache.ts";
+
+/** After a read times out, the store gets this long to prove that it is responsive. */
+export const STORE_PROBE_MS = 200;
 
 /**
  * Whether a quorum of the current epoch can be expected to respond. A paused process receives nothing, so its own pause does not count
@@ -33,4 +38,17 @@ export function quorumResponded(ctx: Context, atMs: number): boolean {
 /** The error for a request that is refused before anything is proposed, because no quorum is reachable. */
 export function noQuorum(): EpoxyError {
   return new EpoxyError("noQuorum", "too few datacenters can be reached to decide anything; nothing was proposed");
+}
+
+/**
+ * A replica whose store fails sends no heartbeats, and so seems to have lost its quorum. Call this before reporting noQuorum.
+ *
+ * @throws EpoxyError the store's own error, which has the cause and the remedy
+ */
+export async function throwIfStoreFails({ clock, identity, limits, store }: Context): Promise<void> {
+  if (clock.monotonicMs() - identity.loadedMs <= limits.suspectMs) return;
+  await within(clock, STORE_PROBE_MS, store.read("replica", [""])).catch((error: unknown) => {
+    // The request itself has sent nothing, so its outcome is not in doubt.
+    if (!(error instanceof StoreInDoubt)) throw error;
+  });
 }

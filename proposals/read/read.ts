@@ -9,7 +9,7 @@ import type { Frontier, Key, KeyState, ReplicaId } from "../../protocol/types.ts
 import type { Propose, ReadMode, Throttle } from "../api.ts";
 import { type Context, currentLink, requireIdentity } from "../core/context.ts";
 import { quorumCall } from "../core/quorum-call.ts";
-import { quorumReachable } from "../core/reachable.ts";
+import { quorumReachable, STORE_PROBE_MS, throwIfStoreFails } from "../core/reachable.ts";
 import { StoreInDoubt } from "../ports.ts";
 import { BACKING_OFF, whyNotServing } from "../sync/catch-up.ts";
 import { within } from "../timers.ts";
@@ -18,9 +18,6 @@ import { executedPrefix, waitExecuted } from "./executed.ts";
 import type { ReadInTurn } from "./local.ts";
 import type { OptimisticCache } from "./optimistic-cache.ts";
 import { assertVoter } from "./read-index.ts";
-
-/** After a read times out, the store gets this long to prove that it is responsive. */
-const STORE_PROBE_MS = 200;
 
 export type Reader = {
   read(key: Key, mode: ReadMode, timeoutMs: number, throttle?: Throttle): Promise<KeyState>;
@@ -101,14 +98,16 @@ export async function readOrdered<T>(ctx: Context, timeoutMs: number, read: (dea
  * A linearizable read also fails with noQuorum if only this replica's own reply is missing, because its store hangs. In that case this
  * blames the store, since local reads fail too.
  */
-async function orStoreError<T>({ clock, store }: Context, deadlineMs: number, reading: Promise<T | null>): Promise<T> {
+async function orStoreError<T>(ctx: Context, deadlineMs: number, reading: Promise<T | null>): Promise<T> {
+  const { clock, store } = ctx;
   try {
     const state = await reading;
     if (state !== null) return state;
     throw new EpoxyError("noQuorum", "the read could not be completed in time; local reads still work");
   } catch (error) {
-    const isLate = error instanceof EpoxyError && error.code === "noQuorum" && clock.monotonicMs() >= deadlineMs;
-    if (isLate && (await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null) throw storeTimeout();
+    if (!(error instanceof EpoxyError) || error.code !== "noQuorum") throw error;
+    if (clock.monotonicMs() < deadlineMs) await throwIfStoreFails(ctx);
+    else if ((await within(clock, STORE_PROBE_MS, store.read("replica", [""]))) === null) throw storeTimeout();
     throw error;
   }
 }

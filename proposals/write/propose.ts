@@ -8,7 +8,7 @@ import { isTooLarge } from "../../protocol/results.ts";
 import type { Command, Entry } from "../../protocol/types.ts";
 import type { Propose, ProposeInput, ProposeResult } from "../api.ts";
 import { type Context, requireIdentity } from "../core/context.ts";
-import { noQuorum, quorumReachable } from "../core/reachable.ts";
+import { noQuorum, quorumReachable, throwIfStoreFails } from "../core/reachable.ts";
 import { fingerprintOf } from "../idempotency/fingerprint.ts";
 import type { Timestamps } from "../idempotency/timestamps.ts";
 import { whyNotServing } from "../sync/catch-up.ts";
@@ -43,7 +43,12 @@ export function createProposer(ctx: Context, parts: Dependencies): Propose {
 
 async function propose(ctx: Context, parts: Dependencies, input: ProposeInput): Promise<ProposeResult> {
   const { batcher, leaseAdmission } = parts;
-  refuseEarly(ctx);
+  try {
+    refuseEarly(ctx);
+  } catch (error) {
+    if (error instanceof EpoxyError && error.code === "noQuorum") await throwIfStoreFails(ctx);
+    throw error;
+  }
   if (leaseAdmission.usesLeases(input.commands)) {
     await leaseAdmission.checkPermissions(input.commands, input.timeoutMs);
     await leaseAdmission.checkLimits(input.commands);
