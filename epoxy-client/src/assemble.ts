@@ -23,7 +23,7 @@ import { createMultiplexer } from "./transport/multiplexer.ts";
 import { createRequestKeys } from "./transport/request-keys.ts";
 import { createThrottle } from "./transport/throttle.ts";
 import { createToken } from "./transport/token.ts";
-import { call, type Transport } from "./transport/transport.ts";
+import { call, defaultTimeoutMs, type Transport } from "./transport/transport.ts";
 import { createCaches } from "./watch/cache.ts";
 import { createSnapshot } from "./watch/snapshot.ts";
 import { type BatchOf, type EventOf, type WatchOptions, watch, watchBatches, watchNames } from "./watch/watch.ts";
@@ -96,7 +96,7 @@ export function assembleWithTransport(options: ClientOptions<Credential>, ports:
     throttles: new Map(endpoints.map((url) => [url, createThrottle(runtime.nowMs)])),
     token: createToken(options.token),
     sentTokens: new Map(),
-    timeoutMs: options.timeoutMs ?? 10_000,
+    timeoutMs: options.timeoutMs ?? defaultTimeoutMs,
     maxAttempts,
     hedging: createHedging(canHedge ? hedge : "off", endpoints, runtime.nowMs),
     ...ports,

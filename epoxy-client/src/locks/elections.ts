@@ -11,6 +11,7 @@ import type { Holding, LockHandle } from "./holdings.ts";
 import { defaultOwner, limitIn, limitMax, nameBytesMax } from "./lock-keys.ts";
 import { type LockStatus, readStatus } from "./lock-status.ts";
 import { createTurns, type TurnOf } from "./lock-turns.ts";
+import { asHeldBySelf } from "./lock-waits.ts";
 import type { RetryOption } from "./outages.ts";
 
 export type LockOptions = ElectOptions & {
@@ -104,7 +105,10 @@ async function acquireAs(
   const { length } = fromWire(wanted.key);
   if (!isPlain && (length < 1 || length > nameBytesMax))
     throw new TypeError(`the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`);
-  if (ordered) return acquireShared(acquirer, wanted, { limit, turn: null }, options);
+  const explain = (error: unknown): never => {
+    throw acquirer.holdings.countOf(wanted.key) >= limit ? asHeldBySelf(error, wanted.key) : error;
+  };
+  if (ordered) return acquireShared(acquirer, wanted, { limit, turn: null }, options).catch(explain);
   const onRetry: ElectOptions["onRetry"] = (error) => {
     turn.report(error);
     options.onRetry?.(error);
@@ -112,5 +116,5 @@ async function acquireAs(
   const reporting = { ...callOptionsOf(options), ttlMs: options.ttlMs, waitMs: options.waitMs, onRetry };
   const turn = acquirer.turnOf(wanted.key, limit);
   const acquiring = isPlain ? acquire(acquirer, wanted, turn, reporting) : acquireShared(acquirer, wanted, { limit, turn }, reporting);
-  return acquiring.finally(turn.leave);
+  return acquiring.finally(turn.leave).catch(explain);
 }

@@ -49,6 +49,8 @@ type Slot = {
 };
 export type Holdings = {
   add(held: Held): LockHandle;
+  /** How many valid holders of this name belong to this client. */
+  countOf(name: WireBytes): number;
   /** Makes `close` wait for this promise. */
   track<T>(promise: Promise<T>): Promise<T>;
   /** Call it after `transport.closed` is aborted. */
@@ -112,6 +114,7 @@ export function createHoldings({ runtime, closed, multiplexers }: Transport, rea
 
   return {
     track,
+    countOf: (name) => [...entries].filter(({ key, lease }) => JSON.stringify(key) === JSON.stringify(name) && lease.isValid()).length,
     add(held) {
       const { signal, isValid, tokenBase } = held.lease;
       let release: Promise<void> | undefined;

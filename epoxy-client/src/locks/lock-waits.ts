@@ -113,6 +113,13 @@ export function heldError(key: WireBytes, current: WireBytes | null, isPermanent
   return new NothingHappened({ code: "held", message, status: null, endpoint: "", details });
 }
 
+/** Rewords a `held` error for a call that has waited for its own client. Other errors stay as they are. */
+export function asHeldBySelf(error: unknown, key: WireBytes): unknown {
+  if (!(error instanceof NothingHappened) || error.code !== "held") return error;
+  const message = `this client already holds ${JSON.stringify(key)}, and locks are not reentrant: do not nest the calls, or wait longer if they are concurrent`;
+  return new NothingHappened({ code: "held", message, status: null, endpoint: "", details: error.details });
+}
+
 export function permanentSlotsAdvice(name: WireBytes): string {
   return `slots without a lease, which will not expire: delete those keys below ${JSON.stringify(prefixOf(name, "slot"))} if no process uses them`;
 }

@@ -256,6 +256,8 @@ async function sendWithToken<T>(
   return cluster.isOther(response.headers) ? otherCluster(response, what) : outcomeOf(response, what);
 }
 
+export const defaultTimeoutMs = 10_000;
+
 export function badTimeout(timeoutMs: number): NothingHappened {
   return unsent("badRequest", `timeoutMs must be a number of milliseconds, not ${timeoutMs}`);
 }

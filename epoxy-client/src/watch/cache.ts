@@ -58,7 +58,9 @@ export function createCaches(transport: Transport) {
     checkOptions("cache", options, cacheNames);
     toBytes(prefix, "prefix");
     const { timeoutMs = transport.timeoutMs, signal } = callOptionsOf(options);
-    if (Number.isNaN(timeoutMs)) throw badTimeout(timeoutMs);
+    if (Number.isNaN(Number(timeoutMs))) throw badTimeout(timeoutMs);
+    // The lists use the client's timeout, so with an invalid one the cache could never load.
+    if (!Number.isFinite(transport.timeoutMs)) throw badTimeout(transport.timeoutMs);
     const over = new AbortController();
     const end = () => over.abort();
     const signals = [transport.closed, ...(signal === undefined ? [] : [signal])];

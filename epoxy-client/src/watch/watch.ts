@@ -8,7 +8,7 @@ import type { BatchEvent, ProgressEvent, WatchEvent } from "../core/types.ts";
 import { onAbort } from "../core/waiting.ts";
 import { otherCluster, otherClusterCode } from "../transport/cluster-id.ts";
 import { isNotEpoxy, notEpoxyFailure, refusal } from "../transport/outcome.ts";
-import { badTimeout, type Transport } from "../transport/transport.ts";
+import { badTimeout, defaultTimeoutMs, type Transport } from "../transport/transport.ts";
 import { inBatches } from "./batches.ts";
 import { parseEvents, type StreamEvent } from "./events.ts";
 import { IdleTimeout, withIdleTimeout } from "./idle-timeout.ts";
@@ -106,7 +106,8 @@ async function* watchAll(
 async function* follow(transport: Transport, options: WatchOptions, signal: AbortSignal): AsyncGenerator<StreamEvent | ProgressEvent> {
   const { endpoints, maxAttempts, runtime } = transport;
   const timeoutMs = options.timeoutMs ?? transport.timeoutMs;
-  if (Number.isNaN(options.timeoutMs)) throw badTimeout(timeoutMs);
+  const isInvalid = Number.isNaN(Number(timeoutMs));
+  if (isInvalid && options.timeoutMs != null) throw badTimeout(timeoutMs);
   const { after, gapFirst } = options;
   const beganMs = runtime.nowMs();
   let position = after ?? (gapFirst === true ? unknownPosition : undefined);
@@ -152,6 +153,8 @@ async function* follow(transport: Transport, options: WatchOptions, signal: Abor
       if (!wasOpen) {
         if (lastSeen?.url !== url || outageMs >= reconnectMs.same)
           endpoints.report(url, failure.status === null || mayBeElsewhere ? "unreachable" : "localOnly");
+        // A watch that opens never needs the client's timeout, so an invalid one is reported only after the default has passed.
+        if (isInvalid && lastSeen === null && runtime.nowMs() - beganMs >= defaultTimeoutMs) throw badTimeout(timeoutMs);
         const isExhausted = failures >= maxAttempts || runtime.nowMs() - beganMs >= timeoutMs;
         if (lastSeen === null ? isExhausted : outageMs > reconnectMs.all) throw failure;
       }
