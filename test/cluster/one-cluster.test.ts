@@ -8,7 +8,6 @@ import "./one-cluster/metrics.ts";
 import "./one-cluster/docs.ts";
 import "./one-cluster/temporal.ts";
 import "./one-cluster/desired.ts";
-import "./one-cluster/renumbered.ts";
 import "./one-cluster/keys.ts";
 import "./one-cluster/services.ts";
 import "./one-cluster/seats.ts";

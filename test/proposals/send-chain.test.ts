@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sha256 } from "../../proposals/core/hash.ts";
 import { makeLink } from "../../protocol/chain.ts";
+import { fixedLimits } from "../../protocol/limits.ts";
+import { encodeRequest, LATEST_VERSION } from "../../protocol/wire/versioned.ts";
 import { createMemoryCluster, set, until } from "../support/virtual-cluster.ts";
 
 const LINKS = 300;
@@ -34,9 +36,13 @@ async function withLongChain(t) {
 test("a chain that exceeds a message arrives before the transfer starts, also after a lost page", async (t) => {
   const cluster = await withLongChain(t);
   await cluster.propose(1, set("k", "v"));
+  const header = cluster.replica(1).header(2);
+  const fits = (request) => encodeRequest(LATEST_VERSION, { header, requests: [request] }).length <= fixedLimits.peerMessageBytesMax;
+  assert.equal(fits({ kind: "updateConfig", links: await cluster.replica(1).chain() }), false);
   const sent = [];
   let losesPages = true;
   cluster.intercept(({ request }) => {
+    if (!fits(request)) return "lost";
     if (request.kind === "beginLearning") sent.push(request.sources.length === 0 ? "id" : "start");
     return losesPages && request.kind === "updateConfig" ? "refused" : "deliver";
   });

@@ -43,6 +43,8 @@ story(
 );
 
 story("step 3: nothing is truncated until a slow quorum has activated the next epoch", async (s) => {
+  // This stands for a stall that begins just after the driver has checked for one.
+  s.world.limits.stalledAfterMs = 0;
   const epochs = s.ledger.chain.length;
   s.isolate(3);
   const ends = [s.refuse(2, ({ kind }) => /commit|^accept|updateConfig/i.test(kind) && isLast)];

@@ -103,6 +103,18 @@ describe("replica workflow, through this datacenter's server and worker", () => 
     });
   });
 
+  test("transfers nothing while a paged chain arrives, and starts with the request after it", async () => {
+    const { seen, replica } = learner(1);
+    await withDatacenter("paged", replica, async ({ temporal: server }) => {
+      await server.workflows.beginLearning({ learnId: "a/chain", sources: [] });
+      const handle = temporal.client.workflow.getHandle(messages.replicaWorkflowId("paged", 4));
+      await until("it waits", async () => (await handle.query(messages.progress)).error !== null);
+      await server.workflows.beginLearning({ learnId: "a", sources: [1] as never });
+      await until("reported", () => seen.reports.length === 1);
+      assert.deepEqual([seen.calls, seen.reports], [["1:"], ["a"]]);
+    });
+  });
+
   test("switches to the latest sources when the first ones are gone", async () => {
     const { seen, replica } = learner(3);
     seen.down.add(1);
