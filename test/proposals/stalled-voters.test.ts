@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { IS_FULL_POSITION } from "../../proposals/membership/stalled-voters.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { codeOf, createMemoryCluster, set, until } from "../support/virtual-cluster.ts";
+import { codeOf, createMemoryCluster, formed, set, until } from "../support/virtual-cluster.ts";
 
 const CHANGE = { timeoutMs: 20_000 };
 
@@ -92,4 +92,18 @@ test("an older build may be stalled by a full store, so it does not prevent the 
   await until("it is frozen", () => cluster.replica(2).report().frozenEpoch !== null);
   repair();
   assert.equal(await changing, 3);
+});
+
+test("unused slots and the unfinished instances of a dead voter do not count as a stall", async (t) => {
+  const cluster = await formed(t);
+  // The first server keeps the rest of a block of slots, and the second one writes above it.
+  const second = await cluster.start(1);
+  await until("it serves", () => second.replica.report().problems.length === 0);
+  for (let i = 0; i < 20; i++) await cluster.propose(1, set(`k${i}`, "x"));
+  await second.replica.propose({ commands: [set("above", "x")], idempotencyKey: null, timeoutMs: 1_000 });
+  cluster.intercept(({ from, request }) => (from === 3 && request.kind !== "preAccept" ? "lost" : "deliver"));
+  await cluster.propose(3, set("unfinished", "x"));
+  await cluster.process(3).kill();
+  await virtualClock.sleep(600);
+  assert.equal(await cluster.replica(2).changeVoters([1, 2], CHANGE), 3);
 });
