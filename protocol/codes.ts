@@ -13,6 +13,7 @@ export const PROBLEM_CODES = [
   "storeUnreachable",
   "storeUnsafe",
   "storeFull",
+  "auditStalled",
   "shuttingDown",
   "temporalUnreachable",
 ] as const;

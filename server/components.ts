@@ -26,6 +26,7 @@ import { createEvictionCheck, type EvictionCheck } from "./store/eviction-check.
 import { openStore } from "./store/open.ts";
 import { createPermissions, type Permissions, repeatCheck } from "./store/permissions.ts";
 import { createSafetyCheck, keepChecking, type SafetyCheck } from "./store/safety-check.ts";
+import { type AuditLog, openAuditLog } from "./telemetry/audit-log.ts";
 import { logAndReturn } from "./telemetry/dropped-errors.ts";
 import { failpoint } from "./telemetry/failpoint.ts";
 import { createLogger } from "./telemetry/log.ts";
@@ -43,6 +44,8 @@ export type Components = {
   /** The settings that can be reloaded while the process runs. */
   readonly liveSettings: ReturnType<typeof followSettings>;
   readonly log: ReturnType<typeof createLogger>;
+  /** Absent in a worker, and while the audit log is off. */
+  readonly auditLog: AuditLog | undefined;
   readonly metrics: Metrics;
   readonly store: DatabaseStore;
   readonly safetyCheck: SafetyCheck;
@@ -65,9 +68,11 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
   const log = createLogger({ level: settings.logLevel, fields: { role, name: settings.name }, self: () => replica?.report() ?? null });
   for (const warning of settings.warnings) log.warn({}, warning);
   const liveSettings = followSettings({ settings, again, log });
+  const auditLog = role === "server" ? openAuditLog(settings.auditLog, log) : undefined;
   const metrics = createMetrics(
     () => replica?.report() ?? null,
     () => store.reachable() && safetyCheck.full() === null,
+    auditLog?.isStalled,
   );
   const { meter } = metrics;
   const wan = settings.wanOneWayMs.size === 0 ? null : createWanDelays(settings.wanOneWayMs, () => replica?.report().members ?? null);
@@ -129,6 +134,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
       // Containers may share the name of their machine, and each has a process 1.
       processName: `${role} ${process.pid} on ${machineName()} (${systemRandom.id().slice(0, 6)})`,
       omitPreviousValues: settings.omitPreviousValues,
+      peerOverrides: new Map(settings.peerOverrides.map(({ name, peerUrl }) => [name, peerUrl])),
       loops: role === "server" ? "all" : "sync",
       verifyIntervalMs: settings.verifyIntervalMs,
       onFatal: (error) => (error instanceof Contradiction ? reportContradiction(error, log, meter) : failStop(error, log)),
@@ -148,6 +154,7 @@ export async function assemble(settings: Settings, role: "server" | "worker", ag
     liveSettings,
     build,
     log,
+    auditLog,
     metrics,
     store,
     safetyCheck,
