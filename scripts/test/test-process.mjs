@@ -101,5 +101,6 @@ async function entryOf(files, folder, omitted) {
   const { bundleTests } = await import("./bundle.mjs");
   const bundle = join(folder, `${basename(files[0] ?? "", ".ts")}.mjs`);
   await bundleTests(files, bundle, omitted);
-  return ["--enable-source-maps", bundle];
+  // Simulated clusters allocate many short-lived objects, so they get the large young generation that is the default in Node 24.
+  return ["--max-semi-space-size=64", "--enable-source-maps", bundle];
 }
