@@ -19,8 +19,14 @@ const backgroundPrefixes = ["explore/", "faults/slowdown/", "lab/", "more-cases.
 /** Loading the modules that these folders test takes longer than most of their tests, so several files share a process. */
 const sharedFolders = ["cli", "cli/dev", "client", "consul", "input", "lab", "proposals", "protocol", "server", "sim"];
 const sharedFilesMax = 16;
-/** Replaces a module with a loader hook, so it needs its own process, and modules that are loaded one by one. */
-const unbundled = ["server/peer-versions.test.ts"];
+/** These files run under tsx, each in its own process. */
+const unbundled = [
+  // Replaces a module with a loader hook.
+  "server/peer-versions.test.ts",
+  // The catalog of faults, which these import, finds its modules at run time.
+  "release/release.test.ts",
+  "scripts/github-workflows.slow.test.ts",
+];
 /** A file without a recorded duration counts as a long one of its kind, so that it does not start last. */
 const unrecordedSeconds = { quick: 5, slow: 60 };
 
