@@ -64,7 +64,9 @@ function checkBoundary({ values, problems }: KeySet, only: Name, prefix: Name): 
 async function checkOrigin(client: Client, { values, warnings, problems }: KeySet, head: Head): Promise<void> {
   const { cluster, clusterId, takenAt, stale } = head;
   warnings.unshift(printable(`The backup is of the cluster "${cluster}" (${clusterId}), and was taken at ${takenAt}.`));
-  if (stale === true)
+  if (head.incomplete === true)
+    problems.push({ code: "stale", message: "This backup is marked as incomplete, and lacks the records that its datacenter had lost." });
+  else if (stale === true)
     problems.push({ code: "stale", message: `This backup is marked as stale, and may lack writes from long before ${takenAt}.` });
   const [first] = values.keys();
   if (first === undefined) return;
