@@ -28,7 +28,7 @@ import { about, instanceOf } from "./core/log-subject.ts";
 import { afterCommit, type Executed, executeInFewRuns } from "./execution/execute.ts";
 import { payloadOf, type ShortCommit } from "./execution/short-commit.ts";
 import { touchedBy } from "./execution/touched.ts";
-import { handleInspect } from "./integrity/inspect.ts";
+import { checkCount, handleInspect } from "./integrity/inspect.ts";
 import { handleClose, handleFreeze } from "./membership/epoch-change.ts";
 import { handleEndDigest } from "./membership/epoch-ends.ts";
 import type { LogBound } from "./membership/log-bound.ts";
@@ -185,6 +185,8 @@ async function dispatch(ctx: Context, parts: Dependencies, request: PeerRequest,
     case "snapshotPage":
       assertSource(ctx);
       assertNoLoss(ctx);
+      // A source that lacks rows would give snapshots that are discarded again and again.
+      if (request.cursor === "") void checkCount(ctx);
       return handleSnapshotPage(ctx, request.cursor);
     case "snapshotChanges":
       if (request.after === REPORTS_POSITION) return handleReports(ctx);

@@ -3,10 +3,16 @@ import type { InspectedRecord } from "./messages.ts";
 import type { ReplicaId } from "./types.ts";
 
 export const DIFFERENCE_KINDS = ["missing", "extra", "stale", "different", "corrupt"] as const;
-export type Difference = { readonly replica: ReplicaId; readonly name: string; readonly kind: (typeof DIFFERENCE_KINDS)[number] };
+/** `isTie`: as many members agree with this one as with the other side, so it may be the one that is right. */
+export type Difference = {
+  readonly replica: ReplicaId;
+  readonly name: string;
+  readonly kind: (typeof DIFFERENCE_KINDS)[number];
+  readonly isTie?: true;
+};
 
 /** What one member had in each round. Null: no record. A barrier separates the rounds, and all members have the same number. */
-export type Readings = { readonly replica: ReplicaId; readonly rounds: readonly (InspectedRecord | null)[] };
+export type Readings = { readonly replica: ReplicaId; readonly hasLoss: boolean; readonly rounds: readonly (InspectedRecord | null)[] };
 
 const HASH_MODULUS = 2 ** 48;
 
@@ -29,12 +35,18 @@ export function judge(name: string, members: readonly Readings[]): Difference[] 
 /** A record that one member has both before and after a round was not written meanwhile, so all members must have it in that round. */
 function byUnchangedRecord(name: string, members: readonly Readings[]): Difference[] | null {
   if (!members.some(({ rounds }) => rounds.at(-3) != null && rounds.at(-3)?.hash === rounds.at(-1)?.hash)) return null;
-  const states = members.map(({ replica, rounds }) => ({ replica, record: rounds.at(-2) ?? null }));
-  const support = (record: InspectedRecord | null): number => states.filter((state) => state.record?.hash === record?.hash).length;
+  const states = members.map(({ replica, hasLoss, rounds }) => ({ replica, hasLoss, record: rounds.at(-2) ?? null }));
+  // A member with proof of a loss is no witness.
+  const support = (record: InspectedRecord | null): number =>
+    states.filter((state) => !state.hasLoss && state.record?.hash === record?.hash).length;
   const [right = null] = states
     .map(({ record }) => record)
     .sort((a, b) => support(b) - support(a) || (b?.version ?? -1) - (a?.version ?? -1));
-  return states.flatMap(({ replica, record }) => (record?.hash === right?.hash ? [] : { replica, name, kind: kindOf(record, right) }));
+  return states.flatMap(({ replica, record }) =>
+    record?.hash === right?.hash
+      ? []
+      : { replica, name, kind: kindOf(record, right), ...(support(record) === support(right) && { isTie: true }) },
+  );
 }
 
 function kindOf(record: InspectedRecord | null, right: InspectedRecord | null): Difference["kind"] {

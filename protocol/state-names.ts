@@ -19,3 +19,10 @@ export function parseStateName(name: string): { readonly kind: ReplicatedKind; r
   const kind = STATE_KINDS.get(name.charAt(0));
   return kind === undefined ? null : { kind, id: name.slice(1) };
 }
+
+export const ATTACHMENT_PREFIX = "x";
+
+/** The state index entry that attaches a key to a lease. It sorts after all records, so deleting those in order deletes it too. */
+export function attachmentName(lease: string, key: string): string {
+  return ATTACHMENT_PREFIX + lease + key;
+}

@@ -1,4 +1,7 @@
 /** The data types of the protocol, all of them readonly. docs/glossary.md explains the words. */
+import type { LossRecord, PreviousRecord, ProcessesRecord, StorageRecord } from "./store-records.ts";
+
+export type { LossRecord, ProcessesRecord, ProcessHeartbeat } from "./store-records.ts";
 
 /** A datacenter's number, in [1, 8191]. The coordinator assigns each number once. It is never used again. */
 export type ReplicaId = number & { readonly __brand: "ReplicaId" };
@@ -326,29 +329,11 @@ export type ResyncTransfer = { readonly driver: string; readonly source: Replica
 export type ResyncRecord = { readonly transfer: ResyncTransfer | null; readonly discarded: Progress; readonly gaps: readonly SlotRange[] };
 export type MemberReport = Readonly<{ replica: ReplicaId; epoch: number; floor: Frontier; capacityBytes: number }>;
 
-/** The heartbeat of a process that uses this store, with the newest cluster format that it supports (RECONFIGURE step 21). */
-export type ProcessHeartbeat = {
-  readonly name: string;
-  readonly build: string;
-  readonly format: number;
-  /** Rises while the process runs. */
-  readonly beat: number;
-};
-export type ProcessesRecord = { readonly processes: readonly ProcessHeartbeat[] };
-
-/** Until this wall-clock time, executed changes include previous values, because a watcher has requested them. */
-export type PreviousRecord = { readonly untilMs: number };
-
 /** At least `countedMs` have passed since this replica first had the lease with this number of renewals (LEASES step 26). */
 export type LeaseCount = { readonly lease: LeaseId; readonly renewals: number; readonly countedMs: number };
 /** One shard of the counts. They are void unless `copiedIn` is that of the `EndsRecord`. */
 export type CountsRecord = { readonly copiedIn: Epoch | 0; readonly counts: readonly LeaseCount[] };
 
-/** The random id of the storage, chosen by the first process that opened it. It identifies a joining replica that has no id yet. */
-export type StorageRecord = { readonly incarnation: string };
-
-/** The mark of a replica that has lost records, with the names of the first few (INTEGRITY step 4). */
-export type LossRecord = { readonly suspendsVoting: boolean; readonly names: readonly string[] };
 /** Every record of a replica by kind. `Write` says what each kind has as its id. */
 export type Records = {
   instance: InstanceRecord;

@@ -5,7 +5,19 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { formatOf } from "../../protocol/format.ts";
 import type { PeerReply, PeerRequest } from "../../protocol/messages.ts";
 import { type Thresholds, thresholds } from "../../protocol/quorum.ts";
-import type { ChainLink, Change, Epoch, InstanceId, Key, Members, ReplicaId, ReplicaState, Step, Write } from "../../protocol/types.ts";
+import type {
+  ChainLink,
+  Change,
+  Epoch,
+  InstanceId,
+  Key,
+  LossRecord,
+  Members,
+  ReplicaId,
+  ReplicaState,
+  Step,
+  Write,
+} from "../../protocol/types.ts";
 import type { Ports, Transaction } from "../ports.ts";
 import type { Stop } from "../stop.ts";
 import type { Blocked } from "./blocked.ts";
@@ -108,6 +120,11 @@ export function requireIdentity(ctx: Context): ReplicaState {
   const { replica } = ctx.identity;
   if (replica === null) throw new EpoxyError("notReady", "this replica is joining: it serves once the coordinator has added it");
   return replica;
+}
+
+/** Obeys a mark that was read together with data. Another process may have stored it since the last heartbeat (INTEGRITY step 4). */
+export function obeyMark({ votingGuard }: Pick<Context, "votingGuard">, mark: LossRecord | null = null): void {
+  if (mark !== null && votingGuard.loss === null) votingGuard.setLoss(mark);
 }
 
 /** @throws EpoxyError notReady if the store has lost records, so that anything read from it may be wrong */

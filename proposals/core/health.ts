@@ -48,6 +48,8 @@ export type Peer = {
   readonly previousSync: SyncState | null;
   /** When `previousSync` was last replaced. Null if the peer has sent no sync since `invalidateSyncs`. */
   readonly syncMs: number | null;
+  /** Whether it refused the last heartbeat. It does so while it does not vote, although it still acknowledges commits. */
+  readonly isSuspended: boolean;
   /** When a reply to a heartbeat last showed that it was not left behind. */
   readonly withinLogMs: number | null;
   /** The highest epoch and advertised floor that it is known to have reached, also through other members (TRUNCATION step 10). */
@@ -83,6 +85,7 @@ export type HealthTracker = {
   recordStorage(id: ReplicaId, incarnation: string, counter: number): void;
   /** Records the sync state from a peer's request or reply. */
   recordSync(id: ReplicaId, sync: SyncState): void;
+  recordSuspension(id: ReplicaId, isSuspended: boolean): void;
   recordWithinLog(id: ReplicaId): void;
   recordReported(id: ReplicaId, reported: Peer["reported"]): void;
   recordCapacity(id: ReplicaId, capacityBytes: number): void;
@@ -120,6 +123,9 @@ export function createHealthTracker({ clock, log, limits, identity }: Dependenci
     recordRefusal: (id, why) => recordRefusal(table, id, why),
     recordStorage: (id, incarnation, counter) => recordStorage(getOrAdd(table, id), incarnation, counter),
     recordSync: (id, sync) => recordSync(table, id, sync),
+    recordSuspension(id, isSuspended) {
+      getOrAdd(table, id).isSuspended = isSuspended;
+    },
     recordWithinLog(id) {
       getOrAdd(table, id).withinLogMs = clock.monotonicMs();
     },
@@ -156,6 +162,7 @@ function getOrAdd({ all }: Table, id: ReplicaId): Writable<Peer> {
       sync: null,
       previousSync: null,
       syncMs: null,
+      isSuspended: false,
       withinLogMs: null,
       reported: { epoch: 0, floor: [] },
       capacityBytes: 0,

@@ -46,7 +46,7 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
   let hasIntactMajority = false;
   const remedy = (): string =>
     hasIntactMajority
-      ? `start this datacenter with an empty ${database}, then run epoxy members rejoin`
+      ? `if epoxy verify finds the others intact, start this datacenter with an empty ${database}, then run epoxy members rejoin`
       : "save the store of every datacenter first, because no intact majority is known to serve, then follow docs/operating/lost-records.md";
   const guard: Writable<VotingGuard> = {
     unverifiedStorage: notYetVerified(database),
@@ -56,16 +56,16 @@ export function createVotingGuard(identity: Pick<Identity, "removed">, database:
     suspensions: 0,
     suspension() {
       if (identity.removed) return "this replica was removed from the cluster; its id is never used again";
-      if (guard.loss?.suspendsVoting === true) return guard.lossProblem();
-      return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage;
+      const lostVotes = guard.loss?.suspendsVoting === true ? guard.lossProblem() : null;
+      return guard.unsafeStore ?? guard.corruption() ?? guard.unverifiedStorage ?? lostVotes;
     },
     corruption() {
       if (corruptRecords.size === 0) return null;
-      return `${corruptRecords.size} damaged record(s) in this replica's ${database}; the log names them. A corrupt value is repaired automatically if a peer has the same one. If the corruption persists, ${remedy()}`;
+      return `${corruptRecords.size} damaged record(s) in this replica's ${database}; the log names them. A corrupt value is repaired automatically if a peer has the same one. If the corruption persists: ${remedy()}`;
     },
     lossProblem() {
       if (guard.loss === null) return null;
-      const effect = guard.loss.suspendsVoting ? "neither serves clients nor votes" : "serves no clients, although it still votes";
+      const effect = guard.loss.suspendsVoting ? "neither serves clients nor votes" : "serves no clients";
       return `this replica's ${database} has lost records, so it ${effect}: ${remedy()}`;
     },
     setLoss(loss) {

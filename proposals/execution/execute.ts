@@ -7,9 +7,9 @@ import { instanceId, instanceName, ownerOf, slotOf } from "../../protocol/ids.ts
 import { getInstance } from "../../protocol/instance.ts";
 import type { Limits } from "../../protocol/limits.ts";
 import { outcomeBytes } from "../../protocol/results.ts";
-import type { Change, Deps, Epoch, Frontier, InstanceId, Slot } from "../../protocol/types.ts";
+import type { Change, Deps, Epoch, Frontier, InstanceId, LossRecord, Slot } from "../../protocol/types.ts";
 import { previousWeight, valueWeight } from "../../protocol/wire/weight.ts";
-import { applyWrites, type Context, clusterFormat, suspected } from "../core/context.ts";
+import { applyWrites, type Context, clusterFormat, obeyMark, suspected } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 import { undecided } from "../core/read-instances.ts";
@@ -26,6 +26,8 @@ export type Executed =
       readonly changes: readonly Change[];
       /** Of the instances that clients of this process wait for. */
       readonly outcomes: ReadonlyMap<InstanceId, ProposalOutcome>;
+      /** The mark of a loss, if any outcome may rest on one. */
+      readonly loss: LossRecord | null;
       readonly more: boolean;
       /** The fraction of a transaction's limits that it used. At 1 or more, the transaction is full. */
       readonly share: number;
@@ -80,7 +82,7 @@ export function tryExecute(
   const largest = components.reduce((most, { length }) => Math.max(most, length), 0);
   const more = !changes.some((change) => change.instance === root);
   const share = Math.max(changes.length / ctx.limits.executeBatchMax, shareOf(touched, ctx.limits), bytes / ctx.limits.transactionBytesMax);
-  return { kind: "executed", changes, outcomes, more, largest, share };
+  return { kind: "executed", changes, outcomes, loss: outcomes.size > 0 ? tx.get("loss", "") : null, more, largest, share };
 }
 
 /** After this many runs of a transaction, the execution is left to a later one. */
@@ -191,6 +193,7 @@ function conclude(ctx: Context, results: readonly Attempted[]): InstanceId[] {
     const executed = result.kind === "done" ? [root] : result.changes.map((change) => change.instance);
     if (result.kind === "executed") {
       ctx.meter.observe("epoxy_execution_cycle_instances", result.largest);
+      obeyMark(ctx, result.loss);
       for (const [id, outcome] of result.outcomes) recordOutcome(ctx, id, outcome);
       for (const change of result.changes) {
         ctx.identity.onExecuted(change);

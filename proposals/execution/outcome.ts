@@ -1,7 +1,7 @@
 /** Waits for the outcome of an own instance, on behalf of the clients whose requests it carries (PROPOSAL 56). */
 import { instanceName } from "../../protocol/ids.ts";
 import type { Deps, InstanceId, InstanceRecord } from "../../protocol/types.ts";
-import type { Context } from "../core/context.ts";
+import { type Context, obeyMark } from "../core/context.ts";
 import { about } from "../core/log-subject.ts";
 import { type ProposalOutcome, proposalOutcomeOf } from "../core/proposal-outcome.ts";
 
@@ -55,7 +55,8 @@ export async function awaitOutcome(
 
 async function readInstance(ctx: Context, id: InstanceId): Promise<InstanceRecord | null> {
   try {
-    const [record] = await ctx.store.read("instance", [instanceName(id)]);
+    const [[record], [mark]] = await Promise.all([ctx.store.read("instance", [instanceName(id)]), ctx.store.read("loss", [""])]);
+    obeyMark(ctx, mark);
     return record ?? null;
   } catch (error) {
     ctx.logFailure("the outcome could not be read", error, { instance: id });

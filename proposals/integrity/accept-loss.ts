@@ -3,7 +3,7 @@ import { EpoxyError } from "../../protocol/errors.ts";
 import { type Context, membersOf } from "../core/context.ts";
 import { ownStatus } from "../core/identity.ts";
 import { CorruptRecord } from "../ports.ts";
-import { inspectAt, otherVoters } from "./inspect.ts";
+import { ACCEPTING, inspectAt, otherVoters, TOTALS } from "./inspect.ts";
 import type { LossMark } from "./loss-mark.ts";
 
 /** Implements `Replica.acceptLoss`. */
@@ -16,9 +16,13 @@ export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean>
     if (!(error instanceof CorruptRecord)) throw error;
     throw refusal("this store also has corrupt records. Delete those that `epoxy verify` names from it, or restore a backup");
   });
-  // The scan can take minutes, in which an operator may have accepted the loss at another voter.
-  await assertLastResort(ctx);
   await mark.maintain();
+  // Of two voters that accept at the same time, at least one sees the other's intent.
+  await setAccepting(ctx, mark, true);
+  await assertLastResort(ctx).catch(async (error: unknown) => {
+    await setAccepting(ctx, mark, false);
+    throw error;
+  });
   await store.transact((tx) => {
     if (tx.get("loss", "")?.suspendsVoting === true) throw refusal(LOST_VOTES);
     tx.put({ kind: "loss", id: "", record: null });
@@ -26,6 +30,15 @@ export async function acceptLoss(ctx: Context, mark: LossMark): Promise<boolean>
   await mark.load();
   ctx.log.warn({}, "an operator has accepted the loss of records: this replica serves without them");
   return true;
+}
+
+async function setAccepting({ store }: Context, mark: LossMark, isAccepting: boolean): Promise<void> {
+  await store.transact((tx) => {
+    const loss = tx.get("loss", "");
+    const names = [...(isAccepting ? [ACCEPTING] : []), ...(loss?.names ?? []).filter((name) => name !== ACCEPTING)];
+    if (loss !== null) tx.put({ kind: "loss", id: "", record: { ...loss, names } });
+  });
+  await mark.load();
 }
 
 const LOST_VOTES =
@@ -39,10 +52,13 @@ async function assertLastResort(ctx: Context): Promise<void> {
   if (suspension !== null) throw new EpoxyError("notReady", suspension);
   for (const id of otherVoters(ctx)) {
     const name = membersOf(ctx)?.members.find((member) => member.id === id)?.name ?? `replica ${id}`;
+    await inspectAt(ctx, id, TOTALS, ctx.limits.downloadTimeoutMs);
     const reply = await inspectAt(ctx, id, { names: loss?.names ?? [] }, ctx.limits.downloadTimeoutMs);
+    if (reply.kind === "unverified" && reply.isEmpty === true) continue;
     if (reply.kind === "unverified")
       throw refusal(`${name} may still have the records, but cannot be checked (${reply.reason}). Bring it back, or restore a backup`);
-    if (!reply.hasLoss) throw refusal(`${name} knows of no loss in its store. Run \`epoxy verify\`, and let this datacenter rejoin`);
+    if (!reply.hasLoss)
+      throw refusal(`${name} knows of no loss in its store, or is accepting it. Run \`epoxy verify\`, and let this datacenter rejoin`);
   }
 }
 

@@ -99,7 +99,11 @@ async function runRound(ctx: Context, sides: readonly Side[], names: readonly st
 async function confirm(ctx: Context, sides: readonly Side[], suspects: readonly string[]): Promise<Compared> {
   const differences: Difference[] = [];
   const isUndecided = (name: string): boolean => {
-    const readings = verifiable(sides).map(({ replica, rounds }) => ({ replica, rounds: rounds.map((round) => round.get(name) ?? null) }));
+    const readings = verifiable(sides).map(({ replica, hasLoss, rounds }) => ({
+      replica,
+      hasLoss,
+      rounds: rounds.map((round) => round.get(name) ?? null),
+    }));
     const verdict = judge(name, readings);
     differences.push(...(verdict ?? []));
     return verdict === null;

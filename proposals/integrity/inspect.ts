@@ -1,11 +1,13 @@
 /** One member's side of a comparison: it reports the records that its store really has (INTEGRITY step 8). */
+
 import { sumOfHashes } from "../../protocol/comparison.ts";
 import { EpoxyError } from "../../protocol/errors.ts";
 import { instanceName } from "../../protocol/ids.ts";
 import type { InspectedRecord, PeerReplyOf, PeerRequestOf } from "../../protocol/messages.ts";
-import { RECORDS_END } from "../../protocol/state-names.ts";
-import type { Epoch, ReplicaId } from "../../protocol/types.ts";
+import { ATTACHMENT_PREFIX, RECORDS_END } from "../../protocol/state-names.ts";
+import type { Epoch, LeaseId, ReplicaId } from "../../protocol/types.ts";
 import { allOpen, type Context } from "../core/context.ts";
+import { stopOrLog } from "../core/failures.ts";
 import { ownStatus } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { READ_TOGETHER } from "../core/page-size.ts";
@@ -18,7 +20,7 @@ import { awaitExecuted, NO_INSTANCES, readExecuted } from "./barrier.ts";
 export type Inspected = PeerReplyOf<"inspected">;
 export type Query = Partial<Omit<PeerRequestOf<"inspect">, "kind">>;
 /** Why a member was not inspected. */
-export type Unverified = { readonly kind: "unverified"; readonly reason: string; readonly isOlderBuild: boolean };
+export type Unverified = { readonly kind: "unverified"; readonly reason: string; readonly isOlderBuild: boolean; readonly isEmpty?: true };
 
 /** The largest page. Each page costs a round trip between regions, and its records are hashed a few at a time. */
 export const PAGE = { limit: 16_384, bytesMax: 16 * 1024 * 1024 } as const;
@@ -41,7 +43,7 @@ export async function inspectWith(ctx: Context, read: () => Promise<InspectedPag
   const { votingGuard } = ctx;
   const before = await generationOf(ctx);
   const page = await read();
-  const executed = await readExecuted(ctx);
+  const [executed, [stored]] = await Promise.all([readExecuted(ctx), ctx.store.integrity.readIntact("loss", [""])]);
   const { epoch, copiedIn, suspensions } = await generationOf(ctx);
   if (epoch !== before.epoch || copiedIn !== before.copiedIn || suspensions !== before.suspensions)
     throw new EpoxyError("notReady", CHANGED);
@@ -50,8 +52,21 @@ export async function inspectWith(ctx: Context, read: () => Promise<InspectedPag
     page.records.flatMap(({ name, condition }) => (condition === "corrupt" ? name : [])),
   );
   const serves = ownStatus(ctx) === "active" && votingGuard.suspension() === null && whyNotServing(ctx) === null && quorumReachable(ctx);
-  return { kind: "inspected", ...page, epoch, executed, serves, hasLoss: votingGuard.loss !== null };
+  return {
+    kind: "inspected",
+    ...page,
+    epoch,
+    executed,
+    serves,
+    hasLoss: (stored ?? votingGuard.loss)?.names.includes(ACCEPTING) === false,
+  };
 }
+
+/** Among the names of a mark while the loss is being accepted. The replica then counts as unmarked for peers that would accept theirs. */
+export const ACCEPTING = "accepting";
+
+/** An empty first page, with which a member checks its totals. */
+export const TOTALS: Query = { range: { from: "", before: "\0", sum: 0 } };
 
 export const CHANGED = "its epoch or the state of its store changed during the comparison";
 
@@ -74,7 +89,12 @@ export async function checkTotals(ctx: Context): Promise<void> {
   const { integrity } = ctx.store;
   const open = (await allOpen(ctx)).map(instanceName);
   while (open.length > 0) await integrity.findLost("instance", open.splice(0, ctx.limits.pageEntriesMax));
-  await integrity.countLost();
+  await checkCount(ctx);
+}
+
+/** Marks the replica if its index has fewer names than it should. A count that fails proves nothing, so this never rejects. */
+export async function checkCount(ctx: Context): Promise<void> {
+  await ctx.store.integrity.countLost().catch(stopOrLog(ctx, "the records of the store could not be counted"));
 }
 
 /** Implements `Replica.scanStore`. */
@@ -86,7 +106,12 @@ export async function scanStore(ctx: Context): Promise<void> {
 /** Goes through the index, so that a record without a name counts as absent, as it does for lists and backups. */
 async function readNames({ store }: Context, names: readonly string[]): Promise<InspectedPage> {
   const records: InspectedRecord[] = [];
-  const read = (from: string) => store.integrity.inspect({ ...PAGE, from, before: `${from}\0`, limit: 1 });
+  const read = async (name: string): Promise<Pick<InspectedPage, "records">> => {
+    if (!name.startsWith(ATTACHMENT_PREFIX)) return store.integrity.inspect({ ...PAGE, from: name, before: `${name}\0`, limit: 1 });
+    // This stands for any key of the lease.
+    const keys = await store.leaseKeys(name.slice(1) as LeaseId, { after: null, limit: 1 });
+    return { records: keys.map(() => ({ name, condition: "intact", version: 0, hash: 0 })) };
+  };
   for (let at = 0; at < names.length; at += READ_TOGETHER.least)
     for (const page of await Promise.all(names.slice(at, at + READ_TOGETHER.least).map(read))) records.push(...page.records);
   return { records, count: names.length, next: null };
@@ -99,7 +124,7 @@ export async function inspectAt(ctx: Context, id: ReplicaId, query: Query, timeo
     const request = { kind: "inspect", after: NO_INSTANCES, range: null, names: [], ...query } as const;
     const { reply } = await ctx.peers.request(id, request, { timeoutMs, signal: ctx.stop.signal });
     if (reply.kind === "inspected") return reply;
-    if (reply.kind !== "refused") return unverified(NO_DATA);
+    if (reply.kind !== "refused") return { ...unverified(NO_DATA), isEmpty: true };
     if (reply.code !== "badRequest") return unverified(reply.message);
     return { ...unverified("it runs an older build, which cannot compare its records"), isOlderBuild: true };
   } catch (error) {

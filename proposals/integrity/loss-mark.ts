@@ -3,12 +3,13 @@
 import { isVoter } from "../../protocol/chain.ts";
 import { thresholds } from "../../protocol/quorum.ts";
 import { stateName } from "../../protocol/state-names.ts";
-import type { LossRecord } from "../../protocol/types.ts";
+import type { LossRecord, ReplicaId } from "../../protocol/types.ts";
 import { type Context, currentLink, MEMBERS_KEY } from "../core/context.ts";
 import { stopOrLog } from "../core/failures.ts";
 import { singleFlight } from "../core/single-flight.ts";
+import { FOREIGN_PAYLOAD } from "../execution/outcome.ts";
 import { CorruptRecord, type RecordRef } from "../ports.ts";
-import { inspectAt, otherVoters } from "./inspect.ts";
+import { inspectAt, otherVoters, TOTALS } from "./inspect.ts";
 
 export type LossMark = {
   /** Reads the mark, which another process may have written or deleted. */
@@ -25,6 +26,9 @@ export function createLossMark(ctx: Context): LossMark {
   /** The proof that is not stored yet. */
   let unsaved: LossRecord | null = null;
 
+  /** The voters that have checked their totals since this replica was damaged. */
+  const counted = new Set<ReplicaId>();
+
   const save = singleFlight(async () => {
     const proof = unsaved;
     if (proof === null) return;
@@ -38,11 +42,13 @@ export function createLossMark(ctx: Context): LossMark {
     if (unsaved === proof) unsaved = null;
   });
   const trySave = (): Promise<void> => save().catch(stopOrLog(ctx, "the loss could not be recorded; the next heartbeat will retry"));
-  const survey = singleFlight(() => surveyVoters(ctx).catch(stopOrLog(ctx, "the other voters could not be asked about their stores")));
+  const survey = singleFlight(() =>
+    surveyVoters(ctx, counted).catch(stopOrLog(ctx, "the other voters could not be asked about their stores")),
+  );
 
-  function record(refs: readonly RecordRef[]): void {
+  function record(refs: readonly RecordRef[], proof = proofOf(refs)): void {
     const before = votingGuard.loss;
-    const loss = merge(before, proofOf(refs));
+    const loss = merge(before, proof);
     if (loss.suspendsVoting === before?.suspendsVoting && loss.names.length === before.names.length) return;
     unsaved = loss;
     votingGuard.setLoss(loss);
@@ -67,9 +73,14 @@ export function createLossMark(ctx: Context): LossMark {
     async maintain() {
       if (currentLink(ctx) !== null && ctx.identity.members === null && votingGuard.corruptRecords.size === 0)
         if (!(await checkMembersKey(ctx))) record([{ kind: "value", id: MEMBERS_KEY }]);
+      // Such a store lacks the promises of its other copy, so no process may vote with it again (PROPOSAL 56a).
+      if (votingGuard.unverifiedStorage === FOREIGN_PAYLOAD) record([], { suspendsVoting: true, names: [] });
       if (unsaved !== null) await trySave();
       if (votingGuard.loss !== null || votingGuard.corruptRecords.size > 0) void survey();
-      else votingGuard.setIntactMajority(false);
+      else {
+        votingGuard.setIntactMajority(false);
+        counted.clear();
+      }
     },
   };
 }
@@ -99,11 +110,17 @@ function checkMembersKey({ store }: Context): Promise<boolean> {
 }
 
 /** Finds out whether this store can be emptied without risking the last copy of a record. */
-async function surveyVoters(ctx: Context): Promise<void> {
+async function surveyVoters(ctx: Context, counted: Set<ReplicaId>): Promise<void> {
   const { votingGuard, identity, limits } = ctx;
   const corrupt = proofOf([...votingGuard.corruptRecords.values()].flatMap((ref) => ref ?? []));
   const { names } = merge(votingGuard.loss, corrupt);
-  const replies = await Promise.all(otherVoters(ctx).map((id) => inspectAt(ctx, id, { names }, limits.peerTimeoutMs)));
+  for (const id of otherVoters(ctx))
+    if (!counted.has(id) && (await inspectAt(ctx, id, TOTALS, limits.downloadTimeoutMs)).kind === "inspected") counted.add(id);
+  const replies = await Promise.all(
+    otherVoters(ctx)
+      .filter((id) => counted.has(id))
+      .map((id) => inspectAt(ctx, id, { names }, limits.peerTimeoutMs)),
+  );
   const intact = replies.filter(
     (reply) => reply.kind === "inspected" && reply.serves && reply.records?.every(({ condition }) => condition === "intact"),
   );

@@ -18,6 +18,8 @@ export type Verifier = Pick<Replica, "verifyPage"> & {
 const BACKGROUND_RECORDS = 1_024;
 /** Bounds the memory, the log and the work of each step. `epoxy verify` prints all differences. */
 const KNOWN_MAX = 100;
+/** A count scans the whole index, so it gets this share of the time. */
+const COUNT = { share: 0.001, everyMsMax: 3_600_000 };
 const FIRST_KEY = stateName("value", "");
 
 export function createVerifier(ctx: Context): Verifier {
@@ -26,6 +28,7 @@ export function createVerifier(ctx: Context): Verifier {
   let idempotencyFrom = "";
   /** Whether every member has taken part in every page of this pass. */
   let isPassComplete = true;
+  let countDueMs = 0;
   let completedAtMs: number | null = null;
 
   const memberIds = (): ReplicaId[] => membersOf(ctx)?.members.map(({ id }) => id) ?? [];
@@ -54,6 +57,13 @@ export function createVerifier(ctx: Context): Verifier {
     return page;
   }
 
+  async function countIfDue(): Promise<void> {
+    const startMs = ctx.clock.monotonicMs();
+    if (startMs < countDueMs) return;
+    await checkTotals(ctx);
+    countDueMs = startMs + Math.min(COUNT.everyMsMax, (ctx.clock.monotonicMs() - startMs) / COUNT.share);
+  }
+
   return {
     verifyPage: ({ from, skip = [] }) =>
       verify(
@@ -72,9 +82,9 @@ export function createVerifier(ctx: Context): Verifier {
       const page = await verify(reachable, keysFrom, BACKGROUND_RECORDS);
       isPassComplete = hasAll(page) && (isPassComplete || keysFrom === FIRST_KEY);
       keysFrom = page.next ?? FIRST_KEY;
-      if (page.next !== null) return;
-      await checkTotals(ctx);
-      if (isPassComplete) completedAtMs = ctx.clock.wallMs();
+      // PostgreSQL has no other proof of a loss. Redis serves nothing else while it counts, so once in a pass must do there.
+      if (page.next === null || ctx.store.database === "PostgreSQL") await countIfDue();
+      if (page.next === null && isPassComplete) completedAtMs = ctx.clock.wallMs();
     },
     report: () => ({ differences: known.filter(({ replica }) => memberIds().includes(replica)), completedAtMs }),
   };

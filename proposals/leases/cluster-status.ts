@@ -8,7 +8,7 @@ import { assertFormat, type Context, clusterFormat, currentLink, requireIdentity
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { quorumResponded } from "../core/reachable.ts";
 import { quorumTimeMs } from "../core/readiness.ts";
-import { endedElsewhere } from "../integrity/ended-leases.ts";
+import { endedElsewhere, unusedElsewhere } from "../integrity/leases.ts";
 import { assertSnapshotComplete } from "../read/local.ts";
 import { highestKnown, whyNotServing } from "../sync/catch-up.ts";
 import { isClosing } from "../write/refusals.ts";
@@ -40,6 +40,7 @@ export type ClusterStatus = {
   turnMs(lease: LeaseId): number;
   /** Of the leases that the instance `probe` did not find here, those that the other voters lack too. */
   endedElsewhere(leases: readonly LeaseId[], probe: InstanceId): Promise<readonly LeaseId[]>;
+  unusedElsewhere(leases: readonly LeaseId[]): Promise<readonly LeaseId[]>;
   executedByPeers(): Frontier;
   hasExecuted(frontier: Frontier): boolean;
 };
@@ -71,6 +72,7 @@ export function createClusterStatus(ctx: Context): ClusterStatus {
       return ((place - first + reachable.length) % reachable.length) * ctx.limits.leaseTurnMs;
     },
     endedElsewhere: (leases, probe) => endedElsewhere(ctx, leases, probe),
+    unusedElsewhere: (leases) => unusedElsewhere(ctx, leases),
     executedByPeers: () => highestKnown(ctx),
     hasExecuted: (frontier) => frontierWithin(frontier, ctx.executed.frontier()),
   };

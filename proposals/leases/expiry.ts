@@ -1,4 +1,5 @@
 /** Expires leases that nobody renews, and deletes the keys of leases that expired or were revoked. spec/LEASES.md steps 9 and 11. */
+import { EpoxyError } from "../../protocol/errors.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Command, CommandResult, LeaseId } from "../../protocol/types.ts";
 import type { Propose } from "../api.ts";
@@ -23,7 +24,7 @@ export type Expiry = {
 type Dependencies = Pick<Ports, "store" | "clock" | "limits"> & {
   readonly cluster: Pick<
     ClusterStatus,
-    "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData" | "endedElsewhere"
+    "role" | "supportsLeases" | "supportsRelease" | "mayExpire" | "turnMs" | "assertHasData" | "endedElsewhere" | "unusedElsewhere"
   >;
   readonly expiryClock: Pick<ExpiryClock, "elapsedMs">;
   readonly watch: LeaseWatch;
@@ -50,7 +51,8 @@ export function createExpiry(parts: Dependencies): Expiry {
     },
     async deleteAllKeys(lease) {
       for (let keys = await deletesOf(parts, [lease]); keys.length > 0; keys = await deletesOf(parts, [lease]))
-        await proposeAll(parts, keys);
+        if (!(await proposeDeletes(parts, keys)))
+          throw new EpoxyError("notReady", "a key of the lease has no record here: run epoxy verify");
       // An empty index proves nothing while the data is being replaced.
       await cluster.assertHasData();
       return true;
@@ -79,7 +81,10 @@ async function releaseUnused(parts: Dependencies): Promise<void> {
     const isDue = timer !== undefined && nowMs - timer.sinceMs >= limits.unusedLeaseMs;
     return isDue ? [{ lease, renewals: timer.renewals }] : [];
   });
-  if (due.length > 0 && cluster.mayExpire()) await releaseIfUnused(parts, due, fixedLimits.timeoutDefaultMs);
+  if (due.length === 0 || !cluster.mayExpire()) return;
+  const unused = await cluster.unusedElsewhere(due.map(({ lease }) => lease));
+  const candidates = due.filter(({ lease }) => unused.includes(lease));
+  await releaseIfUnused(parts, candidates, fixedLimits.timeoutDefaultMs);
 }
 
 /** Rereads the records first, because another process may have executed a renewal or an `endLease`. */
@@ -131,7 +136,15 @@ async function deleteKeys(parts: Dependencies, due: readonly LeaseId[]): Promise
   if (!parts.cluster.mayExpire()) return;
   const alive = await findAlive(parts, withKeys);
   const deletes = commands.filter(({ lease }) => !alive.has(lease));
-  await proposeAll(parts, deletes);
+  await proposeDeletes(parts, deletes);
+}
+
+/** False if an attached key has no record. Its attachment then stays, however often the key is deleted. */
+async function proposeDeletes(parts: Dependencies, deletes: readonly DeleteLeased[]): Promise<boolean> {
+  const results = await proposeAll(parts, deletes);
+  if (!results.some((result) => result?.kind === "written" && result.version === 0)) return true;
+  await parts.store.integrity.countLost();
+  return false;
 }
 
 /**

@@ -147,6 +147,7 @@ function isStillIn(tx: Transaction, epoch: Epoch): boolean {
 /** Steps 9 to 11: resolves once all of K is executed here. False: another process has entered the next epoch, or this one stops. */
 async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<boolean> {
   const isStalled = createStallTimer(ctx);
+  const isDamaged = (): boolean => ctx.votingGuard.corruption() !== null || ctx.votingGuard.loss !== null;
   while (!ctx.stop.signal.aborted) {
     ctx.failpoint?.("before drain");
     await commitNopsOutsideK(ctx);
@@ -157,12 +158,16 @@ async function drain(ctx: Context, parts: Dependencies, epoch: Epoch): Promise<b
     // `state.ids` has only the first missing instances. So a new change shows progress, too.
     const left = ahead.length === 0 ? null : `${state.ids[0]} ${state.ids.length} ${await ctx.store.lastChange()}`;
     const isLeftBehind = isStalled(left) && parts.fetcher.isGone(epoch, state.ids);
-    // Corrupt records cannot even be deleted. This replica then stays in its epoch, and its report says what to do.
-    if (isLeftBehind && ctx.votingGuard.corruption() === null) await parts.resync.discardLeftBehind(epoch, ahead);
+    // Corrupt and lost records cannot even be deleted. This replica then stays in its epoch, and its report says what to do.
+    if (isLeftBehind && !isDamaged()) await parts.resync.discardLeftBehind(epoch, ahead);
     else await parts.drainStep(state.ids);
     // Fetched instances cannot be stored while records are corrupt. Back off, since a retry would fetch them all again.
     const untilMs = ctx.clock.monotonicMs() + ctx.limits.recoverBackoffMsMax;
-    while (ctx.votingGuard.corruption() !== null && ctx.clock.monotonicMs() < untilMs && !ctx.stop.signal.aborted)
+    while (
+      (isLeftBehind ? isDamaged() : ctx.votingGuard.corruption() !== null) &&
+      ctx.clock.monotonicMs() < untilMs &&
+      !ctx.stop.signal.aborted
+    )
       await ctx.clock.sleep(ctx.limits.drainEveryMs, ctx.stop.signal);
     await loadIdentity(ctx);
   }

@@ -20,6 +20,7 @@ import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
 import { refreshProgress } from "../execution/progress.ts";
+import { checkCount } from "../integrity/inspect.ts";
 import type { StateEntry, Transaction } from "../ports.ts";
 import { gapsAfter } from "../sync/log-gaps.ts";
 import { backfillLog, storeCommits } from "./backfill.ts";
@@ -87,6 +88,9 @@ async function beginTransfer(ctx: Context, { source, driver }: PageRequest): Pro
   }
   // Delete nothing until the source has proved reachable.
   await requestReply(ctx, source, { kind: "snapshotChanges", after: "" }, "snapshotChangesOk");
+  // After a loss the digest would never match that of the source.
+  await checkCount(ctx);
+  assertNoLoss(ctx);
   await clearChanges(ctx, transferId);
   await discardLog(ctx, source, transferId);
   await clearState(ctx, transferId);
@@ -99,6 +103,9 @@ async function clearState(ctx: Context, transferId: number): Promise<void> {
   for (let after: string | null = null; ; ) {
     const entries: StateEntry[] = await ctx.store.scanState({ after, limit: ctx.limits.pageEntriesMax });
     if (entries.length === 0 && after === null) break;
+    // Attachments sort last, and are deleted with their keys.
+    if (after === null && entries[0]?.ref === null)
+      throw new EpoxyError("notReady", "this store has lost the keys of a lease: empty it, then run epoxy members rejoin");
     after = entries.at(-1)?.cursor ?? null;
     const writes = entries.flatMap(({ ref }): Write[] => (ref === null ? [] : [{ ...ref, record: null } as Write]));
     await ctx.store.transact((tx) => {

@@ -109,7 +109,11 @@ async function awaitQuorums(ctx: Context, link: ChainLink, next: readonly Replic
   for (;;) {
     const nowMs = ctx.clock.monotonicMs();
     const sinceMs = Math.max(startMs, nowMs - syncMs);
-    const isUnavailable = (id: ReplicaId) => !respondedSince(ctx, id, sinceMs) || epochOf(ctx, id) < link.epoch || isFarBehind(ctx, id);
+    const isUnavailable = (id: ReplicaId) =>
+      ctx.health.get(id)?.isSuspended === true ||
+      !respondedSince(ctx, id, sinceMs) ||
+      epochOf(ctx, id) < link.epoch ||
+      isFarBehind(ctx, id);
     const lacking = [link.voters, next].find((voters) => !hasQuorumWithout(voters, voters.filter(isUnavailable)));
     const away = next.filter((id) => stalledAt(id) !== null || isUnavailable(id));
     const isOver = (untilMs: number) => nowMs >= untilMs || ctx.stop.signal.aborted;

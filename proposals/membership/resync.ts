@@ -13,6 +13,7 @@ import { type Context, membersOf, requireIdentity } from "../core/context.ts";
 import { loadIdentity } from "../core/identity.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { about } from "../core/log-subject.ts";
+import { checkCount } from "../integrity/inspect.ts";
 import type { Transaction } from "../ports.ts";
 import { reportStatus } from "./report-status.ts";
 import { allocateTransferId } from "./transfer-state.ts";
@@ -87,6 +88,7 @@ async function discardData(
   { epoch, copiedIn, from, runsInServer = false }: Differing & { readonly runsInServer?: boolean },
   isNeeded: (tx: Transaction) => boolean = () => true,
 ): Promise<boolean> {
+  await checkCount(ctx);
   const isDiscarded = await ctx.store.transact((tx) => {
     const replica = tx.get("replica", "");
     const links = tx.get("chain", "")?.links ?? [];

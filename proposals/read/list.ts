@@ -2,7 +2,7 @@ import { parseCounter } from "../../protocol/counter.ts";
 import { fixedLimits } from "../../protocol/limits.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
 import type { KeyEntry, ListInput, ListPage } from "../api.ts";
-import { assertNoLoss, type Context } from "../core/context.ts";
+import { assertNoLoss, type Context, obeyMark } from "../core/context.ts";
 import { countTogether } from "../core/page-size.ts";
 import { waitForWrites } from "./barrier.ts";
 import { assertSnapshotComplete } from "./local.ts";
@@ -51,6 +51,7 @@ export async function readFilledPage(ctx: Context, input: Omit<ListInput, "read"
     if (page.next === null || page.entries.length + page.folders.length > 0) break;
     page = await readPage(ctx, { ...input, after: page.next });
   }
+  obeyMark(ctx, (await ctx.store.read("loss", [""]))[0]);
   assertNoLoss(ctx);
   return page;
 }

@@ -2,7 +2,7 @@
 import { EpoxyError } from "../../protocol/errors.ts";
 import { emptyKeyState } from "../../protocol/state-machine.ts";
 import type { Key, KeyState } from "../../protocol/types.ts";
-import { assertNoLoss, type Context } from "../core/context.ts";
+import { assertNoLoss, type Context, obeyMark } from "../core/context.ts";
 import { isReceivingSnapshot } from "../core/identity-cache.ts";
 import { byTurn } from "./by-turn.ts";
 
@@ -20,8 +20,7 @@ export function createLocalReader(ctx: Context): ReadInTurn {
 
 /** For a peer's request. The requests of one message arrive in one tick, so they need not wait for the turn to end. @throws as `ReadInTurn` */
 export async function readLocal(ctx: Context, key: Key): Promise<KeyState> {
-  const [[state]] = await Promise.all([ctx.store.read("value", [key]), assertSnapshotComplete(ctx)]);
-  assertNoLoss(ctx);
+  const [[state]] = await Promise.all([readStates(ctx, [{ key }]), assertSnapshotComplete(ctx)]);
   return state ?? emptyKeyState;
 }
 
@@ -29,7 +28,8 @@ export async function readLocal(ctx: Context, key: Key): Promise<KeyState> {
 export async function readStates(ctx: Context, reads: readonly Read[]): Promise<KeyState[]> {
   const places = new Map<Key, number>();
   for (const { key } of reads) if (!places.has(key)) places.set(key, places.size);
-  const states = await ctx.store.read("value", [...places.keys()]);
+  const [states, [mark]] = await Promise.all([ctx.store.read("value", [...places.keys()]), ctx.store.read("loss", [""])]);
+  obeyMark(ctx, mark);
   // An instance that the read has waited for may have been executed on a lost record.
   assertNoLoss(ctx);
   return reads.map(({ key }) => states[places.get(key) as number] ?? emptyKeyState);

@@ -78,8 +78,9 @@ export async function repairCorruption(ctx: Context): Promise<void> {
     );
     if (isIntact) ctx.votingGuard.markRepaired(name);
     else if (ref.kind === "previous") await resetPrevious(ctx);
-    // Without its counts a voter only expires long leases later.
-    else if (ref.kind === "counts") await ctx.store.transact((tx) => tx.put({ kind: "counts", id: ref.id, record: null }));
+    // Without its counts a voter only expires long leases later, and the members repeat their reports.
+    else if (ref.kind === "counts" || ref.kind === "reports")
+      await ctx.store.transact((tx) => tx.put({ kind: ref.kind, id: ref.id, record: null }));
     else if (ref.kind === "value" && (await repairValue(ctx, ref.id as Key, name))) ctx.votingGuard.markRepaired(name);
   }
 }

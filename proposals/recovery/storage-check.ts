@@ -123,7 +123,9 @@ export function withVerifiedWrites(store: Store, { identity, votingGuard }: Pick
         const refuse = () => {
           throw new EpoxyError("notReady", reason);
         };
-        const put = (write: Write) => (write.kind === "chain" || write.kind === "replica" ? tx.put(write) : refuse());
+        // A mark that ends voting for good makes the counter irrelevant.
+        const isFinal = (write: Write) => write.kind === "loss" && write.record?.suspendsVoting === true;
+        const put = (write: Write) => (write.kind === "chain" || write.kind === "replica" || isFinal(write) ? tx.put(write) : refuse());
         return step({ ...tx, put, append: refuse });
       }, options),
     repair: async (ref, record) => suspension() === null && store.repair(ref, record),

@@ -1,7 +1,7 @@
 /** The names of records and sets in the backend. Binary strings: one character is one byte. */
 import { frontierIds } from "../../protocol/frontier.ts";
 import { instanceId, ownerOf } from "../../protocol/ids.ts";
-import { parseStateName, type ReplicatedKind, stateName } from "../../protocol/state-names.ts";
+import { ATTACHMENT_PREFIX, attachmentName, parseStateName, type ReplicatedKind, stateName } from "../../protocol/state-names.ts";
 import type { Frontier, InstanceId, Key, LeaseId, RecordKind, Slot } from "../../protocol/types.ts";
 
 const PREFIXES = {
@@ -74,20 +74,14 @@ export function outcomesName(processId: string): string {
   return `p:${processId}`;
 }
 
-export { parseStateName, stateName };
+export { ATTACHMENT_PREFIX, attachmentName, parseStateName, stateName };
 export const VALUE_PREFIX: string = stateName("value", "");
-export const ATTACHMENT_PREFIX = "x";
 /** In Redis, it replaces VALUE_PREFIX in the name of a tombstone. It sorts after all other prefixes. */
 export const TOMBSTONE_PREFIX = "z";
 const LEASE_DIGITS = 32;
 
 export function isReplicated(kind: RecordKind): kind is ReplicatedKind {
   return kind === "value" || kind === "row" || kind === "bucket" || kind === "lease";
-}
-
-/** The state index entry that attaches a key to a lease. It sorts after all records, so deleting those in order deletes it too. */
-export function attachmentName(lease: LeaseId, key: string): string {
-  return ATTACHMENT_PREFIX + lease + key;
 }
 
 /** The inverse of `attachmentName`. Null for a record. */

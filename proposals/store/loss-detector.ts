@@ -1,4 +1,5 @@
 /** Obtains proof of lost records from the backend, and passes it on to the replica (INTEGRITY steps 1 and 2). */
+import { singleFlight } from "../core/single-flight.ts";
 import type { RecordRef, StoreIntegrity } from "../ports.ts";
 import type { Backend } from "./backend.ts";
 import { instanceMember } from "./derive.ts";
@@ -28,10 +29,10 @@ export function createLossDetector(backend: Backend): LossDetector {
       const lost = await backend.findLost(kind === "instance" ? "open" : "state", records);
       return lost.length === 0 ? [] : report(lost).map(({ id }) => id);
     },
-    async countLost() {
+    countLost: singleFlight(async () => {
       const count = (await backend.countLost?.()) ?? 0;
       if (count > 0) report([]);
       return count;
-    },
+    }),
   };
 }

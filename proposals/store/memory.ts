@@ -1,4 +1,5 @@
 /** An in-memory backend with a simulated disk, for the simulator and for tests that need no Redis. It has no timers of its own. */
+
 import { EpoxyError } from "../../protocol/errors.ts";
 import { defaultFormats, type Formats } from "../../protocol/format.ts";
 import { defaultLimits, fixedLimits, type Limits } from "../../protocol/limits.ts";
@@ -18,6 +19,7 @@ import {
   writesAnything,
 } from "./backend.ts";
 import { VALUE_PREFIX } from "./keys.ts";
+import { FIRST_MARK } from "./loss-mark.ts";
 import { createChecksumCodec, hasTag, type RecordCodec } from "./record-codec.ts";
 import { storageFull } from "./reserve.ts";
 import { changesBoundBytes } from "./retention.ts";
@@ -236,6 +238,10 @@ function execute(disk: MemoryDisk, processId: string, batch: Batch): BatchOutcom
     if (batch.transactions.some(({ puts, appends }) => puts.length + appends.length > 0)) throw storageFull();
   }
   const lost = batch.transactions.flatMap(({ missed = [] }) => findLost(disk, "state", missed));
+  if (lost.length > 0 && !disk.records.has(FIRST_MARK.name)) {
+    disk.records.set(FIRST_MARK.name, FIRST_MARK.bytes);
+    disk.recordsBytes += recordBytes(FIRST_MARK.name, FIRST_MARK.bytes);
+  }
   let applied = false;
   if (disk.claim !== null && disk.claim.batches-- <= 0) disk.claim = null;
   const isOurs = disk.claim?.processId === processId;

@@ -45,8 +45,9 @@ export async function reconcile({ backend, codec, committer, summary }: Parts): 
     const { digest, records, position } = await summary();
     if (found.isCorrected || position !== before.position || records !== before.records || digest !== before.digest) continue;
     const moreRecords = found.count - (records ?? found.count);
-    if (moreRecords === 0 && found.digest === digest) return;
-    if (moreRecords !== 0 && backend.correctCounts === undefined)
+    const isCounted = moreRecords === 0 && !(await backend.countLost?.());
+    if (isCounted && found.digest === digest) return;
+    if (!isCounted && backend.correctCounts === undefined)
       throw new EpoxyError(
         "badRequest",
         `${backend.database} has also lost a part of its index, so the loss cannot be accepted here: use another datacenter, or restore a backup`,

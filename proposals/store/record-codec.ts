@@ -35,6 +35,15 @@ export function hasTag(bytes: Uint8Array | undefined, tag: string | null): boole
   return true;
 }
 
+export function encodeWithChecksum({ kind, name, tag }: Parameters<RecordCodec["encode"]>[0], record: Records[RecordKind]): Uint8Array {
+  const bytes = encodeRecord(kind, record, HEADER_BYTES);
+  const sum = checksum(name, bytes, HEADER_BYTES);
+  // Most records are small, and the methods of a Buffer would cost more than their encoding.
+  for (let i = 0; i < TAG_BYTES; i++) bytes[i] = tag.charCodeAt(i);
+  for (let i = 0; i < 4; i++) bytes[TAG_BYTES + i] = sum >>> (24 - 8 * i);
+  return bytes;
+}
+
 /** The codec of every store outside the simulator. */
 export function createChecksumCodec({ limits, formats }: { readonly limits: Limits; readonly formats: Formats }): RecordCodec {
   const bounded = (bytes: Uint8Array) => {
@@ -42,14 +51,7 @@ export function createChecksumCodec({ limits, formats }: { readonly limits: Limi
     return bytes;
   };
   return {
-    encode({ kind, name, tag }, record) {
-      const bytes = bounded(encodeRecord(kind, record, HEADER_BYTES));
-      const sum = checksum(name, bytes, HEADER_BYTES);
-      // Most records are small, and the methods of a Buffer would cost more than their encoding.
-      for (let i = 0; i < TAG_BYTES; i++) bytes[i] = tag.charCodeAt(i);
-      for (let i = 0; i < 4; i++) bytes[TAG_BYTES + i] = sum >>> (24 - 8 * i);
-      return bytes;
-    },
+    encode: (at, record) => bounded(encodeWithChecksum(at, record)),
     decode({ kind, name }, bytes, known) {
       const buffer = asBuffer(bytes);
       if (buffer.length < HEADER_BYTES) throw new CorruptRecord(name, refOfName(name));

@@ -90,6 +90,7 @@ async function syncWith(ctx: Context, state: State, peer: ReplicaId): Promise<vo
     const isAuthentic = ctx.health.recordReply(peer, response, roundTripMs);
     if (!isAuthentic) ctx.health.recordFailure(peer, "another replica, or the same one with other stored data, responds at its address");
     if (!isAuthentic) return;
+    ctx.health.recordSuspension(peer, reply.kind === "refused" && reply.code === "notReady");
     if (reply.kind === "refused" && !ctx.identity.removed) ctx.health.recordFailure(peer, `it refuses requests: ${reply.message}`);
     const newest = ctx.identity.chain.at(-1)?.epoch ?? 0;
     if (reply.kind === "refused" && (reply.code === UNKNOWN || (reply.code !== REMOVED && response.header.epoch < newest)))

@@ -22,8 +22,8 @@ export const boundedReads: readonly Mutant[] = [
   planted(
     "the value comes from the cache",
     "proposals/read/local.ts",
-    'await store.read("value"',
-    'await store.readCached("value"',
+    'ctx.store.read("value"',
+    'ctx.store.readCached("value"',
     "another server",
   ),
   planted("a suspension during the read is ignored", READER, "!wasSuspendedSince(ctx, barrier) && ", "", "was rolled back"),

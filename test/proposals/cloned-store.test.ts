@@ -30,7 +30,10 @@ for (const [when, timeoutMs] of [
     await virtualClock.sleep(1_000);
     cluster.replica(4).verifyStorage();
     await virtualClock.sleep(2_000);
-    await assert.rejects(cluster.propose(4, set("later", "x")), { code: "notReady", message: /cloned or rolled back.*rejoin/ });
-    assert.deepEqual(cluster.replica(4).report().problemCodes, ["storageUnverified"]);
+    await assert.rejects(cluster.propose(4, set("later", "x")), { code: "notReady", message: /nor votes/ });
+    assert.match(cluster.replica(4).report().problems[1], /cloned or rolled back.*rejoin/);
+    assert.deepEqual(cluster.replica(4).report().problemCodes, ["recordsLost", "storageUnverified"]);
+    await cluster.process(4).kill();
+    assert.match((await cluster.start(4)).replica.report().problems[0], /nor votes/);
     assert.deepEqual([await cluster.read(1, "original"), await cluster.read(1, "clone")], ["x", null]);
   });

@@ -1,4 +1,5 @@
-import { describe } from "node:test";
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
 import { Redis } from "ioredis";
 import { asEpoxyUser } from "../../cli/dev/redis-files.ts";
 import { openRedisStore } from "../../proposals/store/redis/store.ts";
@@ -6,7 +7,7 @@ import { noLog } from "../support/log.ts";
 import { startShippedRedis } from "../support/redis.ts";
 import { createMemoryCluster, until } from "../support/steady-cluster.ts";
 import { hangTimeoutMs } from "../support/wait.ts";
-import { damageSuite } from "./damage-suite.ts";
+import { damageSuite, isMarked } from "./damage-suite.ts";
 
 async function start(t) {
   const server = await startShippedRedis();
@@ -32,3 +33,13 @@ async function start(t) {
 }
 
 describe("damage in Redis", { concurrency: true }, () => damageSuite(start, { keepsNames: true }));
+
+for (const set of ["s:state", "s:bounds"])
+  test(`INTEGRITY 1: the loss of ${set}, a part of the index, is proved`, async (t) => {
+    const { cluster, store, remove } = await start(t);
+    if (set === "s:bounds") assert.ok(await store.moveNames(1));
+    assert.equal(await store.integrity.countLost(), 0);
+    await remove(set);
+    await cluster.replica(3).scanStore();
+    assert.ok(isMarked(cluster.replica(3)));
+  });

@@ -84,7 +84,7 @@ export function damageSuite(start: (t: TestContext) => Promise<Damaged>, { keeps
     await cluster.replica(3).propose({ commands: [set("k", "v")], idempotencyKey: "once", timeoutMs: 30_000 });
     await remove("r:once");
     await cluster.replica(3).scanStore();
-    assert.match(cluster.replica(3).report().problems[0], /has lost records.*still votes/);
+    assert.match(cluster.replica(3).report().problems[0], /has lost records, so it serves no clients/);
 
     cluster.isolate(3);
     await store.transact((tx) => tx.put(putInstance(blankInstance(cluster.replica(3).report().epoch, instanceId(2, 1)))));
@@ -134,7 +134,51 @@ export function damageSuite(start: (t: TestContext) => Promise<Damaged>, { keeps
     assert.equal(await cluster.local(4, "key-299"), "v");
   });
 
+  test("LEASES 11b: a lost lease frees no lock, although older peers cannot vouch for it", async (t) => {
+    const { cluster, store, until, remove } = await start(t);
+    cluster.intercept(({ request }) => (request.kind === "inspect" ? "refused" : "deliver"));
+    const lease = await takeLock(cluster, "lock");
+    await remove(`l:${lease}`);
+    // A new process reads all leases at once.
+    await cluster.start(3, { name: "second", store: () => store });
+    await until("it has noticed", () => isMarked(cluster.replica(3)));
+    assert.equal(await cluster.read(1, "lock"), "holder");
+  });
+
+  test("the revocation of a lease whose key is lost ends, and finds the loss", async (t) => {
+    const { cluster, remove } = await start(t);
+    const lease = await takeLock(cluster, "lock");
+    await remove("v:lock");
+    await assert.rejects(cluster.replica(3).endLease({ lease, timeoutMs: 30_000 }), { code: "outcomeUnknown" });
+    assert.ok(isMarked(cluster.replica(3)));
+  });
+
+  test("INTEGRITY 5a: a marked voter lets the others look for the same loss", async (t) => {
+    const { cluster, until, remove } = await start(t);
+    await writeEverywhere(cluster, set("k", "v"));
+    await remove("v:k");
+    cluster.datacenter(1).disk.records.delete("v:k");
+    await cluster.replica(1).scanStore();
+    await until("it has noticed", () => isMarked(cluster.replica(3)));
+  });
+
   if (!keepsNames) return;
+
+  test("INTEGRITY 4: the batch that replaces a lost record stores the mark itself", async (t) => {
+    const { cluster, store, remove } = await start(t);
+    await writeEverywhere(cluster, set("name", "first"));
+    await remove("v:name");
+    const marks = [];
+    // This read precedes the transaction with which the process stores its proof.
+    store.integrity.onLoss(() => marks.push(store.read("loss", [""])));
+    cluster.isolate(3);
+    store.dropCache();
+    await store.transact((tx) => {
+      tx.put({ kind: "value", id: "name", record: { value: bytes("second"), version: 1 } });
+      tx.append(null);
+    });
+    assert.deepEqual(await marks[0], [{ suspendsVoting: false, names: [] }]);
+  });
 
   test("INTEGRITY 2: a lost key is never read as absent", async (t) => {
     const { cluster, remove } = await start(t);

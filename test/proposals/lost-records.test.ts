@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { createMemoryDisk } from "../../proposals/store/memory.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
-import { formed, set, until } from "../support/virtual-cluster.ts";
+import { bytes, codeOf, formed, set, until } from "../support/virtual-cluster.ts";
 import { damageSuite, differences, isMarked, LOST, takeLock, writeEverywhere } from "./damage-suite.ts";
 
 async function start(t) {
@@ -38,7 +39,7 @@ test("INTEGRITY 4: the mark is stored in a full store, and holds for other serve
   await assert.rejects(cluster.local(3, "lost"), LOST);
   await until("the second server obeys", () => isMarked(second.replica));
   await Promise.all([second.kill(), cluster.process(3).kill()]);
-  await cluster.start(3);
+  assert.ok(isMarked((await cluster.start(3)).replica));
   await assert.rejects(cluster.local(3, "kept"), LOST);
   await assert.rejects(cluster.propose(3, set("kept", "w")), LOST);
 });
@@ -150,4 +151,66 @@ test("INTEGRITY 11: the background comparison pages through all keys, and report
   assert.deepEqual(cluster.replica(2).report().verification, { differences: [], completedAtMs: null }, "it is off there");
   records.set("v:c99", right);
   await until("the report has ended", () => replica.report().verification.differences.length === 0);
+});
+
+test("INTEGRITY 4: another server's mark is obeyed before the next heartbeat", async (t) => {
+  const cluster = await formed(t);
+  const { store } = await cluster.start(3, { name: "worker", loops: "sync", hasPeerPort: false });
+  const setMark = (record) => store.transact((tx) => tx.put({ kind: "loss", id: "", record }));
+  const list = () => cluster.replica(3).list({ prefix: "", after: null, limit: 1, delimiter: "", read: "local", timeoutMs: 1_000 });
+  for (const request of [() => cluster.local(3, "k"), list, () => cluster.propose(3, set("k", "v"))]) {
+    await setMark({ suspendsVoting: false, names: [] });
+    assert.match(await codeOf(request()), /notReady|outcomeUnknown/);
+    await setMark(null);
+    await until("it serves", () => !isMarked(cluster.replica(3)));
+  }
+});
+
+test("INTEGRITY 7: two voters cannot accept at once, and an emptied one is no obstacle", async (t) => {
+  const cluster = await formed(t);
+  await loseKey(cluster, 1, 2);
+  await differences(cluster.replica(1));
+  await cluster.process(3).kill();
+  cluster.datacenter(3).disk = createMemoryDisk();
+  await cluster.start(3);
+  cluster.intercept(() => 40);
+  const accept = (at: number) => codeOf(cluster.replica(at).acceptLoss());
+  await Promise.all([1, 2].map(accept));
+  // Both may have been refused.
+  await accept(1);
+  assert.equal([1, 2].map(cluster.replica).filter(isMarked).length, 1);
+});
+
+test("INTEGRITY 10: marked members do not outvote an intact one", async (t) => {
+  const cluster = await formed(t);
+  await loseKey(cluster, 2, 3);
+  for (const at of [2, 3]) removeWithName(cluster.datacenter(at), "v:kept", "kkept");
+  assert.deepEqual(await differences(cluster.replica(1)), ["2 missing kkept", "2 missing klost", "3 missing kkept", "3 missing klost"]);
+});
+
+test("INTEGRITY 5: no change of voters relies on one that has stopped voting", async (t) => {
+  const cluster = await formed(t);
+  cluster.datacenter(3).disk.records.delete("v:");
+  await virtualClock.sleep(1_500);
+  const change = codeOf(cluster.replica(1).changeVoters([1, 3], { timeoutMs: 15_000 }));
+  // It still acknowledges these commits.
+  for (let i = 0; i < 20; i++) await Promise.all([cluster.propose(1, set("k", "v")), virtualClock.sleep(100)]);
+  assert.equal(await change, "noQuorum");
+});
+
+test("LEASES 11b: a lease whose attachment one voter has lost is not released", async (t) => {
+  const cluster = await formed(t, { limits: { unusedLeaseMs: 2_000, leaseRescanMs: 1_000 } });
+  const { lease } = await cluster.replica(1).grantLease({ ttlMs: 86_400_000, forKey: true, idempotencyKey: null, timeoutMs: 5_000 });
+  await writeEverywhere(cluster, { kind: "attach", key: "session", value: bytes("v"), lease, expect: null });
+  removeWithName(cluster.datacenter(3), "", `x${lease}session`);
+  await virtualClock.sleep(12_000);
+  assert.equal(await cluster.read(1, "session"), "v");
+});
+
+test("a corrupt record of the members' reports is replaced", async (t) => {
+  const cluster = await formed(t);
+  await cluster.process(3).kill();
+  cluster.datacenter(3).disk.records.set("m:reports", Buffer.from("written by another application"));
+  const { replica, errors } = await cluster.start(3);
+  await until("it has found the record, and serves", () => errors.length > 0 && replica.report().problems.length === 0);
 });

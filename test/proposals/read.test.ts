@@ -35,7 +35,7 @@ test("61a: values from other datacenters are cached up to a size limit", async (
 test("61a: a value from another datacenter is evicted once the key is here", async () => {
   const own: KeyState = { value: bytes("v"), version: 1 };
   const known = { replica: { self: 1, epoch: 1 }, chain: [{ epoch: 1, voters: [1] }] };
-  const store = { read: async (kind: string) => [kind === "value" ? own : known.replica] };
+  const store = { read: async (kind: string) => [kind === "value" ? own : kind === "replica" ? known.replica : null] };
   const ctx = {
     identity: known,
     store,

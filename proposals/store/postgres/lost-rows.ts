@@ -4,6 +4,9 @@ import type { Dialect } from "./dialect.ts";
 import { byteaArray, LOG, textOf } from "./layout.ts";
 import type { Link } from "./link.ts";
 
+/** A count of more rows could exceed the timeout of the connection for scans, and would delay backups and snapshots on it. */
+const COUNTED_ROWS_MAX = 10_000_000;
+
 export function lostRows(link: Link): Required<Pick<Backend, "findLost" | "countLost" | "correctCounts">> {
   return {
     async findLost(set, records) {
@@ -35,6 +38,7 @@ function lostInstances({ s }: Dialect): string {
 }
 
 function missingRows({ s }: Dialect): string {
-  return `SELECT ${LOG}::int4, convert_to((records - (SELECT count(*) FROM ${s}.data))::text, 'UTF8'), NULL::bytea FROM ${s}.head WHERE id = 1
+  const missing = `CASE WHEN records > ${COUNTED_ROWS_MAX} THEN 0 ELSE records - (SELECT count(*) FROM ${s}.data) END`;
+  return `SELECT ${LOG}::int4, convert_to((${missing})::text, 'UTF8'), NULL::bytea FROM ${s}.head WHERE id = 1
     UNION ALL SELECT * FROM ${s}.summary_1() ORDER BY 1`;
 }

@@ -95,6 +95,7 @@ end
 -- This precedes the writes, which would hide a loss.
 local at = batch[7]
 local lost = at > 8 and findLost(batch, 8, at)
+if lost then call('SET', lossKey, FIRST_MARK, 'NX') end
 
 -- One MGET reads the claim, the totals that the batch changes, and the first small records of its first group.
 local lastSmall = batch[at + 2] <= 4000 and batch[at + 2] - 1 or 4000

@@ -1,8 +1,10 @@
 /** The Lua scripts that Redis runs for the store. */
+
 import { readFileSync } from "node:fs";
 import { fixedLimits } from "../../../protocol/limits.ts";
 import { CLAIM_MS, LARGE_CHANGE_BYTES } from "../backend.ts";
 import { outcomesName, recordName, SETS, TOMBSTONE_PREFIX, VALUE_PREFIX } from "../keys.ts";
+import { FIRST_MARK } from "../loss-mark.ts";
 import { TRIM_STEP_BYTES } from "../retention.ts";
 import type { RedisStoreOptions } from "./options.ts";
 
@@ -18,6 +20,7 @@ export type Scripts = Readonly<
     | "moveNames"
     | "indexTombstones"
     | "readChanges"
+    | "countLostNames"
     | "findLost"
     | "findLostInstances",
     Script
@@ -39,6 +42,7 @@ const sources = {
   indexTombstones: read("index-tombstones"),
   findLost: read("find-lost"),
   findLostInstances: read("find-lost-instances"),
+  countLostNames: read("count-lost-names"),
   listNames: read("list-names"),
   countNames: read("count-names"),
   sampleNames: read("sample-names"),
@@ -93,6 +97,8 @@ export function scriptsFor({
     TRIM_STEP_BYTES,
     POSITION_STORED_BYTES,
     CLAIM_MS,
+    lossKey: prefix + FIRST_MARK.name,
+    FIRST_MARK: Buffer.from(FIRST_MARK.bytes).toString("latin1"),
     REMEMBERED_S: `${REMEMBERED_S}`,
   });
   return {
@@ -102,6 +108,7 @@ export function scriptsFor({
     },
     findLost: { source: `${findLost}return findLost(ARGV, 1, #ARGV + 1) or {}`, keys: [] },
     findLostInstances: { source: constants({ openKey: prefix + SETS.open }) + sources.findLostInstances, keys: [] },
+    countLostNames: { source: names + sources.countLostNames, keys: [] },
     listNames: { source: names + sources.listNames, keys: [] },
     countNames: { source: names + sources.countNames, keys: [] },
     countLeaves: { source: `${names}return call('ZCARD', boundsKey)`, keys: [] },

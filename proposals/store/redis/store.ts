@@ -7,7 +7,7 @@ import { defaultFormats } from "../../../protocol/format.ts";
 import { defaultLimits, fixedLimits } from "../../../protocol/limits.ts";
 import { type Backend, type EntryRange, NO_ENTRIES, SHORT_BYTES } from "../backend.ts";
 import type { DatabaseStore, Evictions } from "../database.ts";
-import { SETS } from "../keys.ts";
+import { recordName, SETS } from "../keys.ts";
 import { readTogether } from "../read-together.ts";
 import { createChecksumCodec, type RecordCodec } from "../record-codec.ts";
 import { changesBoundBytes } from "../retention.ts";
@@ -158,6 +158,7 @@ function redisBackend({ codec, sender, scripts, redis, prefix, processId, capaci
       const positions = (await run(set === "open" ? scripts.findLostInstances : scripts.findLost, ...args)) as number[];
       return positions.flatMap((position) => records[position]?.name ?? []);
     },
+    countLost: () => run(scripts.countLostNames, key(recordName("value", ""))) as Promise<number>,
     entries: readChanges,
     firstPosition: async () => (await readChanges(NO_ENTRIES)).first,
     async digest() {
