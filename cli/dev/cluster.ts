@@ -276,12 +276,22 @@ async function stop({ stopping, all, temporal, watchdog, layout, options }: Run,
 
 /** Creates a datacenter, which starts its database. */
 function launch(run: Run, place: DatacenterPlace, wan: Record<string, number> | null): Datacenter {
-  const { programs, layout, state } = run;
+  const { programs, layout } = run;
   const watch = (kind: ProcessKind) => watching(run, place.number, kind);
   const store = { postgresSettings: run.options.postgresSettings, externalStore: run.options.externalStore?.(place) };
   const { peerSecret } = run.options;
   const places = () => run.all.map((each) => each.place);
-  const datacenter = createDatacenter({ programs, layout, place, wan, isFormed: state.formed, peerSecret, places, watch, ...store });
+  const datacenter = createDatacenter({
+    programs,
+    layout,
+    place,
+    wan,
+    isFormed: () => run.state.formed,
+    peerSecret,
+    places,
+    watch,
+    ...store,
+  });
   run.all.push(datacenter);
   return datacenter;
 }

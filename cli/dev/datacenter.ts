@@ -38,7 +38,7 @@ type DatacenterInput = {
   readonly layout: Layout;
   readonly place: DatacenterPlace;
   readonly wan: Record<string, number> | null;
-  readonly isFormed: boolean;
+  readonly isFormed: () => boolean;
   readonly postgresSettings?: PostgresSettings | undefined;
   readonly externalStore?: string | undefined;
   readonly peerSecret?: string | undefined;
@@ -48,7 +48,8 @@ type DatacenterInput = {
 };
 
 /** Starts only the database. */
-export function createDatacenter({ watch, places, ...node }: DatacenterInput): Datacenter {
+export function createDatacenter({ watch, places, isFormed, ...rest }: DatacenterInput): Datacenter {
+  const node = { ...rest, isFormed: isFormed() };
   const { layout, place } = node;
   const spec = storeSpec(layout, place, node.postgresSettings);
   const store = supervise(spec, watch(place.store));
@@ -89,7 +90,11 @@ export function createDatacenter({ watch, places, ...node }: DatacenterInput): D
       waiting.say(place.number, `starts ${storeTitles[place.store]}`);
       await untilNodesMayStart(waiting);
       waiting.say(place.number, "starts its servers");
-      servers = place.servers.map((_, index) => supervise(serverSpec(node, index), watch("server")));
+      servers = place.servers.map((_, index) => {
+        // Once the cluster is formed, a restart drops --bootstrap, so that an emptied first datacenter can rejoin.
+        const current = () => serverSpec({ ...node, isFormed: isFormed() }, index);
+        return supervise({ ...current(), beforeRestart: current }, watch("server"));
+      });
       workers = [supervise(workerSpec(node), watch("worker"))];
     },
     async startGateway(waiting) {

@@ -55,8 +55,6 @@ export type TortureCluster = {
   readonly buildsFile: string;
   /** The audit log that all its processes share, if it was started with `audited`. */
   readonly auditFile: string;
-  /** From now on the first datacenter starts without `--bootstrap`, as it does in production. */
-  dropBootstrap(): void;
   /** Ends every fault: heals the links, and resumes or restarts all processes. */
   heal(): void;
   /** Resolves with how long it took until all servers, or those of the named datacenters, said that they serve. @throws Error after `withinMs` */
@@ -109,7 +107,6 @@ export async function startTortureCluster(datacenters: number, options: Options 
     new URL("failpoints/hook.mjs", import.meta.url),
     new URL("failpoints/clock.mjs", import.meta.url),
     new URL("failpoints/store.mjs", import.meta.url),
-    new URL("failpoints/bootstrap.mjs", import.meta.url),
     new URL("../../support/builds/newer.mjs", import.meta.url),
   ].map(({ href }) => href);
   // A local cluster removes secrets from its processes' environment, so each restores this one before it reads its settings.
@@ -213,7 +210,6 @@ function handleOf(local: LocalCluster, { links, stores, died, size, failpoints, 
     },
     buildsFile,
     auditFile: join(failpoints, AUDIT_FILE),
-    dropBootstrap: () => writeFileSync(join(failpoints, "no-bootstrap"), "yes"),
     heal,
     untilReady: (withinMs, which = datacenters) =>
       eventually(`datacenters ${which.join(", ")} are ready`, withinMs, async () =>

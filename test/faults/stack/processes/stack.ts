@@ -51,7 +51,6 @@ export function createProcessStack(
   const injection = { rng: rng.fork("databases"), count: report.count };
   let areDatabasesFailing = false;
   let restores = 0;
-  cluster.dropBootstrap();
   const stack: Stack = {
     ...report,
     runtime: systemRuntime,
