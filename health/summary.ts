@@ -78,7 +78,10 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
   const reachedBy = ({ hears }: Classified) => notServing.filter(({ id }) => hears?.heard.includes(id));
   const [stillVoting = []] = voting.map(reachedBy).sort((one, other) => other.length - one.length);
   const failed = voters.filter((voter) => ![...usable, ...stillVoting, ...unknown].includes(voter));
-  const remedy = recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);
+  // "Repair" could be taken for emptying stores that have the last copies.
+  const remedy = failed.some(hasLostRecords)
+    ? "follow docs/operating/lost-records.md"
+    : recovery([...failed, ...unknown], majority - usable.length - stillVoting.length);
   // From the minority side of a partition, a working majority looks the same as one that is down.
   const unlessPartition = having("down").length >= majority ? " (if this is a network partition, they may still accept writes)" : "";
   if (usable.length + stillVoting.length + unknown.length < majority) return stopped(`${remedy}${unlessPartition}`);
@@ -88,7 +91,9 @@ function effectOnWrites(voters: readonly Classified[], elsewhere: string): Effec
   }
   if (voting.every(isFrozen)) return stopped("the change of voters is stuck, and `epoxy doctor` gives the cause");
   // A voter that was left behind responds, but votes only after its resync.
-  const current = voting.filter(({ lag }) => lag?.state !== "leftBehind");
+  const current = [...voting, ...stillVoting.filter((voter) => voting.length > 1 && hasLostRecords(voter))].filter(
+    ({ lag }) => lag?.state !== "leftBehind",
+  );
   const spare = current.length - majority;
   if (spare < 0) return { writable: true, text: `${voting[0]?.name} still reports a quorum` };
   const more = current.length < voters.length ? " more" : "";

@@ -6,10 +6,12 @@ import { InputError, placeOf } from "./input-error.ts";
 import { loadJsonc } from "./jsonc.ts";
 
 /** @param line the number of the first line, for messages. @throws InputError */
-export function parseJson(text: string, line = 1): unknown {
+export function parseJson(text: string, line = 1, locatedLengthMax = Infinity): unknown {
   try {
     return JSON.parse(text);
   } catch {
+    if (text.length > locatedLengthMax)
+      throw new InputError("it is not JSON, and too large to locate the error: check it with a tool such as jq");
     throw notJson(text, line);
   }
 }

@@ -15,7 +15,7 @@ export async function acceptLoss({ yes }: { readonly yes?: boolean }, command: C
     throw new UsageError("give --api with one address: that of the datacenter whose data is to stay");
   if (yes !== true)
     throw new UsageError(
-      `this gives up the records that ${url} has lost: save every store as docs/operating/lost-records.md says, then add --yes`,
+      `this gives up the records that ${url} has lost, even if another datacenter has them: save every store and the output of epoxy verify, as docs/operating/lost-records.md says, then add --yes`,
     );
   const send = async (): Promise<string> => {
     const body = await request({ url, token, tls }, "/v1/verify/accept-loss", {}).catch(explainOlderServer);
@@ -30,6 +30,9 @@ export async function acceptLoss({ yes }: { readonly yes?: boolean }, command: C
     progress.done();
   }
   if (options.json === true) json({ accepted: isNeeded });
-  else if (isNeeded) line(`${url} serves again, without its lost records. Now let the other datacenters rejoin, one at a time.`);
+  else if (isNeeded)
+    line(
+      `${url} serves again, without its lost records. Import those from the backups of the other datacenters, and then let these rejoin one at a time.`,
+    );
   else line(`${url} knows of no lost records; nothing was changed`);
 }

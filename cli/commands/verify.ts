@@ -99,7 +99,8 @@ function exitCodeFor(datacenters: readonly Datacenter[]): ExitCode {
 function printVerdict({ records, changing }: Tally, datacenters: readonly Datacenter[], code: ExitCode): void {
   const verified = datacenters.filter(({ unverified }) => unverified === null).map(({ name }) => name);
   const count = datacenters.reduce((sum, { differences }) => sum + differences, 0);
-  const found = count === 0 ? "no differences" : quantity(count, "difference");
+  const clean = verified.length < 2 && datacenters.length > 1 ? "nothing to compare them with" : "no differences";
+  const found = count === 0 ? clean : quantity(count, "difference");
   line(`${quantity(records, "record")} checked in ${verified.join(", ") || "no datacenter"}: ${found}`);
   for (const { name, hasLostRecords, unverified } of datacenters) {
     if (hasLostRecords) line(`${name} has lost records, and serves no clients`);

@@ -40,7 +40,7 @@ export function warnOfMassDelete(plan: readonly Step[], prefix: Name): boolean {
   const existing = plan.filter(({ action, version }) => version !== null && action !== "spare").length;
   if (length <= existing / 2) return false;
   note(
-    `--prune deletes most of ${printable(quote(keyNamed(prefix)))}: ${length} of ${quantity(existing, "key")}. Check the source and the prefix. --max-deletes refuses such an import.`,
+    `--prune deletes most of ${printable(quote(keyNamed(prefix)))}: ${length} of ${quantity(existing, "key")}. Check the source and the prefix. --max-deletes would refuse such an import.`,
   );
   return true;
 }

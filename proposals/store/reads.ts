@@ -15,11 +15,12 @@ import { createStateIndex, type StateIndex } from "./state-index.ts";
  */
 const SHARED_BYTES_MIN = 1024;
 
-type Parts = Pick<Backend, "database"> & StreamPorts & {
-  readonly codec: RecordCodec;
-  readonly cache: Cache;
-  readonly detector: LossDetector;
-};
+type Parts = Pick<Backend, "database"> &
+  StreamPorts & {
+    readonly codec: RecordCodec;
+    readonly cache: Cache;
+    readonly detector: LossDetector;
+  };
 
 export function createReads(backend: BackendReads, { codec, cache, detector, database, session, defer }: Parts): ScanStore & StateIndex {
   const decoded = new WeakMap<Uint8Array, Decoded>();

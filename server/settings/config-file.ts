@@ -60,11 +60,14 @@ export type ConfigFile = Static<typeof FileSchema> & { readonly [K in Setting]?:
 /** The fields that a config file may have. docs/configuration.md describes each. */
 export const CONFIG_FILE_FIELDS: readonly string[] = Object.keys(FileSchema.properties);
 
+/** Locating a syntax error is slow, and a reload runs on the thread that votes. */
+const LOCATED_LENGTH_MAX = 512 * 1024;
+
 /** @param problems gets a sentence for each error. None quotes a value, since a value may be a secret. */
 export function readConfigFile(path: string, readFile: ReadFile, problems: string[]): ConfigFile {
   let json: unknown;
   try {
-    json = parseJson(decodeText(readFile(path)));
+    json = parseJson(decodeText(readFile(path)), 1, LOCATED_LENGTH_MAX);
   } catch (error) {
     problems.push(`config file ${path}: ${whyUnreadable(error)}`);
     return {};

@@ -117,7 +117,9 @@ function apiTokens({ environment, file, secrets }: Input, { problems, warnings }
   const all = given.filter(({ token }) => !lacksToken(token));
   const ignored = new Set(given.filter(({ token }) => lacksToken(token)).map(({ source }) => source));
   // A server without any token would accept every request.
-  for (const source of ignored) (all.length === 0 ? problems : warnings).push(missingTokenMessage(source));
+  for (const source of ignored)
+    if (all.length === 0) problems.push(`${missingTokenMessage(source)}. No other token remains, so the API would be open`);
+    else warnings.push(missingTokenMessage(source));
   const values = all.map(({ scope, token, prefix = "", source, ...attributes }) => {
     const text = token.trim();
     const what = `the ${scope} token${source.endsWith("_FILE") ? ` in ${source}` : ""}`;

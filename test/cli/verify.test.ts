@@ -37,12 +37,17 @@ test("verify, doctor, backup and accept-loss, as more and more stores are damage
   await t.test("a difference is reported, and /readyz names no key", async () => {
     const old = records(3).get("v:a");
     await writeEverywhere(cluster, set("a", "2"));
+    const right = records(3).get("v:a");
     records(3).set("v:a", old);
     const { stdout } = await run(1, ["verify", "--json"], 3, /"ok":false/);
     assert.deepEqual(JSON.parse(stdout).differences, [{ datacenter: "dc-3", replica: 3, problem: "stale", record: "key", name: "a" }]);
+    await run(3, ["verify"], 3, /dc-3: stale key "a"/);
+    await run(3, ["backup", good], 4, /or their latest versions/);
     await run(1, ["doctor", "--strict"], 1, /stored records\trecords in the store of dc-3 are corrupt or differ/);
     assert.match(await metricsAt(1), /^epoxy_differing_records 1$/m);
     assert.match(await (await fetch(`${places[0].apiUrl}/readyz`)).text(), /^(?!.*"a").*"ready":true.*recordsDiffer/);
+    records(3).set("v:a", right);
+    await run(3, ["verify"], 0, /no differences/);
   });
 
   await t.test("a backup that would lack a record fails, unless it is marked as incomplete", async () => {
