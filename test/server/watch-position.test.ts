@@ -19,6 +19,8 @@ async function readUntil(url: string, headers: Record<string, string>, end: RegE
 test("an SSE library that only keeps the ids of events with data loses no change, and plain scripts get no more data lines", async (t) => {
   const store = fakeChanges();
   const { app } = fakeApp({ store });
+  // After an aborted response, fetch may open a spare connection, which would delay the close until it times out.
+  t.after(() => app.server.close().closeAllConnections());
   t.after(() => app.close());
   const url = await app.listen({ host: "127.0.0.1", port: 0 });
   assert.doesNotMatch(await readUntil(url, {}, /\n\n/), /^(data|event):/m);
