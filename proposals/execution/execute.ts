@@ -70,7 +70,7 @@ export function tryExecute(
   }
   if (plan.kind === "done") return plan;
   const { components, touched } = firstComponents(tx, plan.components, ctx.limits);
-  tx.need(() => touched);
+  tx.need(() => [...touched, { kind: "loss", id: "" }]);
   const { changes, bytes } = runComponents(ctx, tx, components);
   const outcomes = new Map<InstanceId, ProposalOutcome>();
   for (const { instance } of changes) {

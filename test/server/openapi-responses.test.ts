@@ -151,7 +151,7 @@ test("every operation responds as documented", async (t) => {
   await call("listLeases", 200);
   for (const operation of ["getLease", "renewLease", "releaseLease", "revokeLease"]) await call(operation, 200, { at: id });
   await call("renewLease", 404, { at: id });
-  for (const operation of ["getCluster", "getHealth", "getReadiness", "getMetrics"]) await call(operation, 200);
+  for (const operation of ["getCluster", "getHealth", "getReadiness", "getMetrics", "verify", "acceptLoss"]) await call(operation, 200);
   const { clusterId, takenAt, stale } = JSON.parse((await call("backup", 200)).split("\n")[0]);
   await call("confirmBackup", 200, { body: { clusterId, takenAt, stale } });
   for (const operation of ["upgradeCluster", "purgeTombstones", "forgetDeleted"]) await call(operation, 200);

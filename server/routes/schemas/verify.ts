@@ -16,7 +16,7 @@ const VerifiedDatacenter = open("VerifiedDatacenter", {
   unverified: orNull(Type.String(), { description: "Why this page was not compared there." }),
 });
 
-export const VerifyResponse = open("VerifyResponse", {
+export const VerifyResponse = open("VerifiedPage", {
   differences: Type.Array(RecordDifference),
   datacenters: Type.Array(VerifiedDatacenter),
   records: Type.Integer({ description: "The number of records in this page." }),
@@ -26,6 +26,6 @@ export const VerifyResponse = open("VerifyResponse", {
 });
 export type VerifyResponse = Static<typeof VerifyResponse>;
 
-export const AcceptLossResponse = open("AcceptLossResponse", {
+export const AcceptLossResponse = open("LossAcceptance", {
   status: Type.String({ description: "accepted, notNeeded, or inProgress: repeat the request." }),
 });
