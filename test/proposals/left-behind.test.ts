@@ -27,6 +27,7 @@ test("a lagging replica resyncs if the remaining members joined later and lack i
   cluster.intercept(null);
 
   await until("3 votes", () => cluster.replica(3).report().problems.length === 0, 30_000);
+  await until("a heartbeat has told 4", () => cluster.replica(4).report().quorum, 2 * cluster.limits.syncEveryMs);
   await cluster.propose(4, set("goes", "on"));
   assert.deepEqual([await cluster.read(3, "k"), await cluster.read(3, "goes")], ["1", "on"]);
   assert.equal(await cluster.process(3).store.digest(), await cluster.process(4).store.digest());

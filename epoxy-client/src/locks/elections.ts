@@ -106,7 +106,7 @@ async function acquireAs(
   if (!isPlain && (length < 1 || length > nameBytesMax))
     throw new TypeError(`the name of a semaphore or an ordered lock must have 1 to ${nameBytesMax} bytes, not ${length}`);
   const explain = (error: unknown): never => {
-    throw acquirer.holdings.countOf(wanted.key) >= limit ? asHeldBySelf(error, wanted.key) : error;
+    throw acquirer.holdings.countOf(wanted.key) >= limit ? asHeldBySelf(error, wanted.key, limit) : error;
   };
   if (ordered) return acquireShared(acquirer, wanted, { limit, turn: null }, options).catch(explain);
   const onRetry: ElectOptions["onRetry"] = (error) => {

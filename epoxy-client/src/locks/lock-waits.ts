@@ -114,8 +114,10 @@ export function heldError(key: WireBytes, current: WireBytes | null, isPermanent
 }
 
 /** Rewords a `held` error for a call that has waited for its own client. Other errors stay as they are. */
-export function asHeldBySelf(error: unknown, key: WireBytes): unknown {
+export function asHeldBySelf(error: unknown, key: WireBytes, limit: number): unknown {
   if (!(error instanceof NothingHappened) || error.code !== "held") return error;
+  // A lock that meets a semaphore also waits for its other holders.
+  if (limit === 1 && limitIn((error.details["current"] ?? null) as WireBytes | null) !== null) return error;
   const message = `this client already holds ${JSON.stringify(key)}, and locks are not reentrant: do not nest the calls, or wait longer if they are concurrent`;
   return new NothingHappened({ code: "held", message, status: null, endpoint: "", details: error.details });
 }
