@@ -14,8 +14,8 @@ import { virtualServer } from "../support/virtual-servers.ts";
 import { until } from "../support/wait.ts";
 import { anInstance, fakeApp, fakeChanges } from "./fake-replica.ts";
 
-async function serve(t) {
-  const cluster = await formed(t, { datacenters: 1 });
+async function serve(t, options = {}) {
+  const cluster = await formed(t, { datacenters: 1, ...options });
   const { replica, store } = cluster.process(1);
   const { app } = await virtualServer(t, { replica, store });
   return { cluster, store, app, watched: createRecentChanges({ replica, store, clock, limits: cluster.limits }) };
@@ -47,16 +47,17 @@ test("the cached text of a watch event retains no pool", async (t) => {
   await assertRetainsLittle((i) => events[i].text(false));
 });
 
-test("the cached events of a delete do not retain its values", async (t) => {
-  const { cluster, store, watched } = await serve(t);
-  await cluster.propose(1, set("k", "v".repeat(1_000_000)));
-  const position = await store.lastChange();
-  await cluster.propose(1, { kind: "set", key: "k", value: null });
-  const before = await retainedBytes();
-  const changes = await watched.after(position);
-  assert.ok((await retainedBytes()) - before < 500_000);
-  assert.equal(changes.flatMap(({ events }) => events).length, 1);
-});
+for (const omitPreviousValues of [true, false])
+  test(`the cached events of a delete ${omitPreviousValues ? "do not retain its values" : "count its previous values"}`, async (t) => {
+    const { cluster, store, watched } = await serve(t, { omitPreviousValues });
+    await cluster.propose(1, set("k", "v".repeat(1_000_000)));
+    const position = await store.lastChange();
+    await cluster.propose(1, { kind: "set", key: "k", value: null });
+    const before = await retainedBytes();
+    const changes = await watched.after(position);
+    assert.ok((await retainedBytes()) - before < 500_000 + (omitPreviousValues ? 0 : changes[0].bytes));
+    assert.equal(changes.flatMap(({ events }) => events).length, 1);
+  });
 
 test("the events that are queued for a stalled watcher retain no Buffer pool", async (t) => {
   const store = fakeChanges();
