@@ -33,8 +33,8 @@ describe("writes without a lease in the console", { skip: noBrowser }, () => {
     await client.put("worker", "up", { lease });
     await shown.press("Edit");
     await shown.press("Review and save");
-    await shown.sees("The key keeps its lease", "dialog");
-    await shown.seesNo("expire", "dialog");
+    await shown.sees("The key keeps its lease. It will expire with that lease", "dialog");
+    await shown.seesNo("makes it permanent", "dialog");
     await client.revokeLease(lease);
     await shown.sees("The key was deleted after you began");
     await shown.confirm("Save", "Conflict.");
