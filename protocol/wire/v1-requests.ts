@@ -91,7 +91,10 @@ function controlFromV1(request: Exclude<v1.Request, { tag: DataTag }>): PeerRequ
     case "SnapshotChanges": {
       const { after } = request.val;
       if (!after.startsWith(INSPECT)) return { kind: "snapshotChanges", after };
-      return { kind: "inspect", ...decodeWith(v1.readInspect, Buffer.from(after.slice(INSPECT.length), "base64")) };
+      const bytes = Buffer.from(after.slice(INSPECT.length), "base64");
+      // Buffer skips what is not base64, and a message must have only one encoding.
+      if (INSPECT + bytes.toString("base64") !== after) throw new MalformedError("an Inspect request is not in base64");
+      return { kind: "inspect", ...decodeWith(v1.readInspect, bytes) };
     }
     default:
       return unreachable(request);
