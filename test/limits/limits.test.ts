@@ -138,7 +138,8 @@ test("the largest body with the largest results, and multi-key reads", async () 
   assert.equal((await client.propose(withGets(rest))).results.length, 7);
   await assert.rejects(client.propose(withGets(`${rest}r`)), tooLarge);
   await assert.rejects(client.propose(gets.map(() => ({ kind: "get", key: keyOf("large") }))), tooLarge);
-  assert.equal((await read(large)).status, 413);
+  const refused = await read(large);
+  assert.equal(refused.status, 413, await refused.text());
   await settle();
 });
 

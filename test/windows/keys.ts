@@ -100,7 +100,8 @@ export function testWindows(name, { prepare, operate, targets = ["from/a"], inSe
 
 /** Only datacenter 1 expires and sweeps leases, or another voter would finish the operation while it is paused. */
 async function start(t, limits, wrap) {
-  const cluster = await formed(t, { limits: { leaseTurnMs: 0, ...limits } });
+  // Without their loops, datacenters 2 and 3 record no progress, so an epoch change would take them for stalled.
+  const cluster = await formed(t, { limits: { leaseTurnMs: 0, stalledAfterMs: 0, ...limits } });
   const urls = {};
   for (const datacenter of [1, 2, 3]) {
     await cluster.process(datacenter).stop();
