@@ -13,7 +13,7 @@ import { checkCount, inspectAt, otherVoters } from "./inspect.ts";
 export async function endedElsewhere(ctx: Context, leases: readonly LeaseId[], probe: InstanceId): Promise<LeaseId[]> {
   const ended = await absentElsewhere(ctx, leases, (lease) => stateName("lease", lease), [probe]);
   await ctx.store.integrity.findLost("lease", leases);
-  // The other voters may have lost the same rows. A count is slow, but whoever ended a lease has usually deleted its keys by now.
+  // The other voters may have lost the same rows. A count is slow, but the proposer of the `endLease` has usually deleted the keys by now.
   const keys = await Promise.all(leases.map((lease) => ctx.store.leaseKeys(lease, { after: null, limit: 1 })));
   if (keys.flat().length > 0) await checkCount(ctx);
   return ctx.votingGuard.loss === null ? ended : [];
