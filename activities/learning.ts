@@ -69,7 +69,8 @@ export function createLearningActivities({ replica, failpoint }: ActivityDeps) {
             failpoint?.("a page is asked for");
             const page = await replica.learnPage({ source: replicaId(at.source), cursor: at.cursor });
             at = { source: at.source, cursor: page.cursor, copied: at.copied + page.copied };
-            [failed, failingSinceMs] = [0, null];
+            failed = 0;
+            failingSinceMs = null;
             if (page.problem !== undefined) {
               await sleep(RETRY_MS);
               at = { source: following(input.sources, at.source), cursor: "", copied: 0 };

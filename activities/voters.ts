@@ -65,7 +65,8 @@ function stopwatch() {
     next(step: string | null): Readonly<Record<string, number>> {
       const nowMs = performance.now();
       if (current !== null) stepsMs[current] = Math.round((stepsMs[current] ?? 0) + nowMs - sinceMs);
-      [current, sinceMs] = [step, nowMs];
+      current = step;
+      sinceMs = nowMs;
       return { ...stepsMs };
     },
   };

@@ -44,7 +44,8 @@ async function compare(signal: AbortSignal, store: StoreKind, settings: Settings
       console.error(`measuring the ${isAged ? "aged" : "new"} cluster`);
       return measureOperations(measured);
     });
-  const [aged, fresh] = [await measure(true), await measure(false)];
+  const aged = await measure(true);
+  const fresh = await measure(false);
   const rows = [...fresh].map(([name, freshMs]) => {
     const agedMs = aged.get(name) as number;
     return [name, ...[freshMs, agedMs, agedMs / freshMs].map((figure) => figure.toFixed(2))];

@@ -23,7 +23,9 @@ const options = readOptions(import.meta.url, {
   rate: { type: "string", default: "100" },
   only: { type: "string", default: [...workloads.keys()].join(",") },
 });
-const [longer, perSecond, names] = [Number(options.instances), Number(options.rate), options.only.split(",")];
+const longer = Number(options.instances);
+const perSecond = Number(options.rate);
+const names = options.only.split(",");
 if (
   !Number.isInteger(longer) ||
   longer < 10 ||

@@ -56,7 +56,8 @@ await runBenchmark((signal) =>
     const cluster = await scope.acquire(startBenchCluster(1, port), (started) => started.stop());
     // As root, and in containers, there is no sandbox.
     const browser = await scope.acquire(launch({ executablePath, args: ["--no-sandbox"] }), (started) => started.close());
-    const [api, page] = [cluster.apis[0] as string, await browser.newPage()];
+    const api = cluster.apis[0] as string;
+    const page = await browser.newPage();
     const client = createClient({ endpoints: [api] });
     let written = 0;
     for (const keys of sizes.toSorted((one, other) => one - other)) {

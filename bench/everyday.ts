@@ -46,7 +46,8 @@ function casesOf(small: string, large: string, keys: number): readonly Case[] {
 }
 
 async function measure(cluster: BenchCluster, { args, prints }: Case): Promise<string> {
-  const [cpuBefore, serverMiB] = [cluster.cpuSeconds(), Math.max(...cluster.rssMiB())];
+  const cpuBefore = cluster.cpuSeconds();
+  const serverMiB = Math.max(...cluster.rssMiB());
   let serverPeakMiB = serverMiB;
   const sampling = setInterval(() => {
     serverPeakMiB = Math.max(serverPeakMiB, ...cluster.rssMiB());
@@ -101,7 +102,8 @@ await runBenchmark((signal) =>
     }
     const client = createClient({ endpoints: cluster.apis });
     for (const [round, keys] of sizes.entries()) {
-      const [small, large] = [`small${round}/`, `large${round}/`];
+      const small = `small${round}/`;
+      const large = `large${round}/`;
       await writeKeys(client, small, 0, smallKeys);
       await writeKeys(client, large, 0, keys);
       for (const each of casesOf(small, large, keys))

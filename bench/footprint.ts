@@ -75,7 +75,9 @@ async function measureLoad({ apis, servers, workers }: BenchCluster, keys: numbe
 }
 
 await runBenchmark(async (signal) => {
-  const [seconds, keys, port] = [countOf("seconds"), countOf("keys"), countOf("port")];
+  const seconds = countOf("seconds");
+  const keys = countOf("keys");
+  const port = countOf("port");
   const { baseline, only } = options;
   const all: Part[] = [
     { name: "idle", datacenters: 3, measure: (cluster) => measureIdle(cluster, seconds) },

@@ -71,7 +71,8 @@ async function run(scope: Scope, chosen: readonly Workload[], profiles: string |
   const folder = mkdtempSync(join(tmpdir(), "epoxy-count-"));
   scope.defer(() => rmSync(folder, { recursive: true, force: true }));
   const counterOf = (name: string): Counter => (profiles === null ? createCounter(join(folder, name)) : noCounter);
-  const [serversCounter, redisCounter] = [counterOf("servers"), counterOf("redis")];
+  const serversCounter = counterOf("servers");
+  const redisCounter = counterOf("redis");
   const program = compile(scope);
   const redis = await startRedis(scope, folder, redisCounter);
   const relay = await startRelay(scope, folder, redis.path);

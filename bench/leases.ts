@@ -17,7 +17,9 @@ const options = readOptions(import.meta.url, {
   seconds: { type: "string", default: "20" },
   port: { type: "string", default: "17500" },
 });
-const [count, ttlMs, seconds] = [Number(options.leases), Number(options["ttl-ms"]), Number(options.seconds)];
+const count = Number(options.leases);
+const ttlMs = Number(options["ttl-ms"]);
+const seconds = Number(options.seconds);
 /** The rate of the background writes at each datacenter. */
 const ratePerSecond = 50;
 const warmUpSeconds = 40;

@@ -24,7 +24,8 @@ const options = readOptions(import.meta.url, {
   "writes-a-second": { type: "string", default: "100" },
   port: { type: "string", default: "17700" },
 });
-const [keys, rate] = [Number(options.keys), Number(options["writes-a-second"])];
+const keys = Number(options.keys);
+const rate = Number(options["writes-a-second"]);
 /** An hour of idempotency records is closed an hour after its end, and deleted some minutes later. */
 const recordsKept = Math.round(rate * 2.1 * 3_600);
 const changesKept = Math.min(rate * 24 * 3_600, fixedLimits.changesKept);

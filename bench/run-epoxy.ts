@@ -21,7 +21,8 @@ export function peakMiBOf(pid: number | undefined): number {
 export async function runEpoxy(...args: readonly string[]): Promise<Ran> {
   const startMs = performance.now();
   const child = spawn(process.execPath, [launcher, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-  let [tail, said] = ["", ""];
+  let tail = "";
+  let said = "";
   child.stdout.on("data", (bytes: Buffer) => {
     tail = `${tail}${bytes.subarray(-tailBytes)}`.slice(-tailBytes);
   });

@@ -15,7 +15,8 @@ export function cpuUseOf(root: number): CpuUse {
   }
   const tree = [root];
   for (const pid of tree) tree.push(...(children.get(pid) ?? []));
-  let [ranMs, waitedMs] = [0, 0];
+  let ranMs = 0;
+  let waitedMs = 0;
   for (const pid of tree) {
     for (const thread of namesIn(`/proc/${pid}/task`)) {
       const use = threadUseOf(pid, Number(thread));

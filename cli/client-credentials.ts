@@ -78,7 +78,9 @@ function secretsOf(name: string, lines: "one" | "all"): string[] {
 
 /** @throws UsageError that names the flag or variable, and what is wrong with its file */
 export function tlsOf({ caFile, certFile, keyFile }: CredentialOptions): ClientTls {
-  const [ca, cert, key] = [fileOf("ca", caFile), fileOf("cert", certFile), fileOf("key", keyFile)];
+  const ca = fileOf("ca", caFile);
+  const cert = fileOf("cert", certFile);
+  const key = fileOf("key", keyFile);
   const trusted = ca === null ? {} : { ca: readPem(ca, "certificates", certificatesIn).text };
   if (cert === null && key === null) return trusted;
   if (cert === null || key === null)

@@ -65,7 +65,11 @@ export function buildGateway(options: GatewayOptions, ports: Ports): Gateway {
   const queries = createQueries(epoxy, changes, capacity.blockedQueries, log);
   const { registry, onFence } = addMetrics(app, { changes, queries, index });
   const deps: RouteDeps = {
-    ...{ epoxy, changes, queries, datacenter, node },
+    epoxy,
+    changes,
+    queries,
+    datacenter,
+    node,
     sessions: createSessions({ epoxy, changes, index, reaper, log }, capacity.sessions),
     ...createReads(epoxy, changes, index, createSnapshots(epoxy, changes, onFence)),
     authenticate: createAuthenticator(app, createTokenCache(epoxy, changes), anonymous),

@@ -77,7 +77,8 @@ function start(): Resolver {
   };
   const resolver: Resolver = (host, options) =>
     new Promise((resolve) => {
-      const [id, startMs] = [++lastId, performance.now()];
+      const id = ++lastId;
+      const startMs = performance.now();
       inFlight.set(id, (result) => {
         inFlight.delete(id);
         if (inFlight.size === 0) child.channel?.unref();

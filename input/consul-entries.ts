@@ -53,7 +53,8 @@ export type CopyFilter = {
 
 /** For one export or import. A copied lock would have no lock record, so no gateway would ever release it. */
 export function createCopyFilter(): CopyFilter {
-  let [records, locks] = [0, 0];
+  let records = 0;
+  let locks = 0;
   return {
     copyOf(entry) {
       if (isConsulRecord(entry.key)) {

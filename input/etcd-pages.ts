@@ -20,7 +20,8 @@ export class EtcdPages {
 
   /** @param count the number of keys in the response's whole range, whatever its limit was */
   add(entries: readonly Entry[], count: number, hasMore: boolean): void {
-    const [first, last] = [binaryKeyOf(entries[0]), binaryKeyOf(entries.at(-1))];
+    const first = binaryKeyOf(entries[0]);
+    const last = binaryKeyOf(entries.at(-1));
     const previous = this.#previous;
     if (previous.remaining > 0) {
       // A page may begin with the last key of the previous one, and then counts that key too.

@@ -69,12 +69,14 @@ export async function writeEntries(
   try {
     for await (const entries of pieces) {
       for (const entry of entries) {
-        const [key, value] = [shortest(entry.key, target), shortest(entry.value, target)];
+        const key = shortest(entry.key, target);
+        const value = shortest(entry.value, target);
         const name = nameOf(key, target);
         const length = lengthOf(key) + lengthOf(value);
         if (batch.size > 0 && (batch.size >= target.commandsMax || chars + length > BATCH_CHARS || batch.has(name))) {
           await send(batch);
-          [batch, chars] = [new Map(), 0];
+          batch = new Map();
+          chars = 0;
         }
         // The key's previous entry may be in the batch that was just sent.
         if (isBusy(name)) await Promise.all(inFlight.keys());

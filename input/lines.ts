@@ -41,7 +41,8 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array>, bytesMax: numb
     if (end >= 0) {
       if (length + chunk.indexOf(LINE_END) > bytesMax) throw new LineTooLong(next, bytesMax);
       yield split(chunk.subarray(0, end));
-      [parts, length] = [[], 0];
+      parts = [];
+      length = 0;
     }
     parts.push(chunk.subarray(end + 1));
     length += chunk.length - end - 1;

@@ -47,7 +47,8 @@ export class RepeatedKeys {
 
   /** Double hashing, with two variants of FNV-1a. */
   #testAndSet(name: string): boolean {
-    let [hash, step] = [0x811c9dc5, 0x9e3779b9];
+    let hash = 0x811c9dc5;
+    let step = 0x9e3779b9;
     for (let at = 0; at < name.length; at++) {
       hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
       step = Math.imul(step ^ name.charCodeAt(at), 0x5bd1e995);
@@ -55,7 +56,8 @@ export class RepeatedKeys {
     let wasSet = true;
     for (let probe = 0; probe < PROBES; probe++) {
       const bit = Math.floor((((hash + probe * step) >>> 0) / 2 ** 32) * FILTER_BITS);
-      const [byte, mask] = [this.#filter[bit >>> 3] ?? 0, 1 << (bit & 7)];
+      const byte = this.#filter[bit >>> 3] ?? 0;
+      const mask = 1 << (bit & 7);
       wasSet &&= (byte & mask) !== 0;
       this.#filter[bit >>> 3] = byte | mask;
     }

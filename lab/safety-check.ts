@@ -31,7 +31,8 @@ export function checkRealTime(operations: readonly Operation[]): string[] {
   for (const [key, list] of byKey) {
     const begun = [...list].sort((a, b) => a.startMs - b.startMs);
     const ended = [...list].sort((a, b) => (a.endMs as number) - (b.endMs as number));
-    let [at, newest] = [0, 0];
+    let at = 0;
+    let newest = 0;
     for (const operation of begun) {
       for (; at < ended.length && ((ended[at] as Operation).endMs as number) < operation.startMs; at++)
         newest = Math.max(newest, (ended[at] as Operation).version);

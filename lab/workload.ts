@@ -80,7 +80,8 @@ function keyPicker({ keys }: Workload): (rng: Rng, number: number) => string {
   }
   return (rng) => {
     const wanted = rng.next() * sum;
-    let [low, high] = [0, count - 1];
+    let low = 0;
+    let high = count - 1;
     while (low < high) {
       const middle = (low + high) >> 1;
       if ((upTo[middle] as number) <= wanted) low = middle + 1;

@@ -22,7 +22,10 @@ export function createLoopTimers({ clock, random, limits, executed, stop }: Cont
 
   function isIdle(): boolean {
     const nowMs = clock.monotonicMs();
-    if (openColumns.size > 0 || executed.frontier() !== frontier) [frontier, busyMs] = [executed.frontier(), nowMs];
+    if (openColumns.size > 0 || executed.frontier() !== frontier) {
+      frontier = executed.frontier();
+      busyMs = nowMs;
+    }
     return nowMs - busyMs >= limits.idleAfterMs;
   }
 

@@ -46,7 +46,8 @@ export function instanceName(id: InstanceId): string {
 export function parseInstanceName(name: string): InstanceId | null {
   const match = /^([1-9]\d{0,3})\.([1-9]\d{0,12})$/.exec(name);
   if (match === null) return null;
-  const [replica, position] = [Number(match[1]), Number(match[2])];
+  const replica = Number(match[1]);
+  const position = Number(match[2]);
   if (replica > REPLICA_ID_MAX || position > SLOT_MAX) return null;
   return instanceId(replica as ReplicaId, position as Slot);
 }

@@ -16,7 +16,9 @@ export function boundsLog(link: ChainLink | null | undefined): boolean {
  * @param epochOf an epoch that the peer has activated
  */
 export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step<boolean> {
-  const [replica, progress, chain] = [view.get("replica", ""), view.get("progress", ""), chainOf(view)];
+  const replica = view.get("replica", "");
+  const progress = view.get("progress", "");
+  const chain = chainOf(view);
   if (replica === null || progress === null) return { reply: false, writes: [] };
   const { epoch, self } = replica;
   const votes = isVoter(chain, epoch, self);
@@ -36,7 +38,8 @@ export function truncate(view: View, epochOf: (peer: ReplicaId) => number): Step
  * @param epochOf an epoch that the peer has activated
  */
 export function truncateDiscarded(view: View, epoch: number, epochOf: (peer: ReplicaId) => number): Step<Progress> {
-  const [resync, chain] = [view.get("resync", ""), chainOf(view)];
+  const resync = view.get("resync", "");
+  const chain = chainOf(view);
   const next = linkOf(chain, epoch + 1);
   assert(resync !== null && next !== null, "only the data of a closed epoch is discarded");
   const live = liveLink(chain, chain.length, epochOf);

@@ -21,7 +21,8 @@ export function samePayload(a: Payload, b: Payload): boolean {
 }
 
 function sameEntry(a: Entry, b: Entry): boolean {
-  const [x, y] = [a.idempotency, b.idempotency];
+  const x = a.idempotency;
+  const y = b.idempotency;
   const sameKey = x === null || y === null ? x === y : x.key === y.key && x.fingerprint === y.fingerprint && x.stampMs === y.stampMs;
   return sameKey && sameList(a.commands, b.commands, sameCommand);
 }

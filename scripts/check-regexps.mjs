@@ -9,7 +9,11 @@ import { root } from "./setup/run.mjs";
 const SKIPPED = new Set(["node_modules", "dist", "test", "generated"]);
 const PARAMETERS = {
   // Without timeouts and with a fixed seed, the verdict does not depend on the machine.
-  ...{ timeout: null, attackTimeout: null, incubationTimeout: null, seedingTimeout: null, randomSeed: 0 },
+  timeout: null,
+  attackTimeout: null,
+  incubationTimeout: null,
+  seedingTimeout: null,
+  randomSeed: 0,
   // The exact analysis of a longer pattern takes seconds. The checker fuzzes those instead.
   maxPatternSize: 40,
 };

@@ -205,7 +205,8 @@ function schemaOf(name) {
  */
 function extend(schema, more) {
   const [head, ...parts] = more.split(/^type More(\w+) union \{\n([^{}]*)\n\}\n/gm);
-  let [extended, before] = [schema, head];
+  let extended = schema;
+  let before = head;
   for (let at = 0; at < parts.length; at += 3) {
     const [name, members, after] = parts.slice(at, at + 3);
     const union = new RegExp(`^type ${name} union \\{\n[^}]*?(?=\n\\})`, "m");

@@ -62,7 +62,11 @@ export function buildApp(deps: AppDeps, tls: Live<Tls | null> = live(null)): Fas
     routerOptions: { maxParamLength: 4096 },
     ajv: {
       customOptions: {
-        ...{ validateSchema: false, coerceTypes: false, removeAdditional: false, useDefaults: false, allErrors: false },
+        validateSchema: false,
+        coerceTypes: false,
+        removeAdditional: false,
+        useDefaults: false,
+        allErrors: false,
         // Errors then carry the schema, so that a refusal can name the known fields.
         verbose: true,
       },

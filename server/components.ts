@@ -63,7 +63,8 @@ export type Components = {
 
 /** @param again reloads the settings */
 export async function assemble(settings: Settings, role: "server" | "worker", again = () => settings): Promise<Components> {
-  const [limits, formats] = [defaultLimits, defaultFormats];
+  const limits = defaultLimits;
+  const formats = defaultFormats;
   let replica: Replica | null = null;
   const log = createLogger({ level: settings.logLevel, fields: { role, name: settings.name }, self: () => replica?.report() ?? null });
   for (const warning of settings.warnings) log.warn({}, warning);

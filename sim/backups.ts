@@ -47,7 +47,8 @@ async function take(world: World, rng: Rng, { process, mirror }: { process: Proc
   for (const [key, { version }] of mirror.keys) versions.set(key, version);
   const moments = new Set([describe(mirror.keys)]);
   mirror.onKeys = () => moments.add(describe(mirror.keys));
-  const [pages, restMs] = [takeBackup(process.store, purges, world.limits), rng.pick([0, 100, 1_000])];
+  const pages = takeBackup(process.store, purges, world.limits);
+  const restMs = rng.pick([0, 100, 1_000]);
   const entries: BackupEntry[] = [];
   try {
     for (;;) {

@@ -49,7 +49,9 @@ export function startBoundedReads(deps: Dependencies): () => void {
 async function readOnce({ world, datacenters, workload, reads }: Dependencies, rng: Rng, client: number): Promise<void> {
   const servers = datacenters().flatMap((datacenter) => running(datacenter));
   if (servers.length === 0) return;
-  const [{ replica, datacenter, name }, maxAgeMs, startMs] = [rng.pick(servers), rng.pick(BOUNDS_MS), world.schedule.nowMs()];
+  const { replica, datacenter, name } = rng.pick(servers);
+  const maxAgeMs = rng.pick(BOUNDS_MS);
+  const startMs = world.schedule.nowMs();
   const request: Request = rng.chance(0.25) ? drawList(rng, workload) : { kind: "read", key: drawKey(rng, workload, rng.chance(0.3)) };
   try {
     const served = await within(world, workload.timeoutMs * 3, serve(replica, request, maxAgeMs, workload.timeoutMs));

@@ -116,7 +116,8 @@ export function openProcess(deps: DatacenterDeps, datacenter: SimDatacenter, rol
     ...(deps.cacheEntriesMax !== undefined && { cacheEntriesMax: deps.cacheEntriesMax }),
     later: (ms, run) => void world.schedule.after(ms, run),
     latency: () => {
-      const [nowMs, { ms, untilMs }] = [world.schedule.nowMs(), datacenter.slowStore];
+      const nowMs = world.schedule.nowMs();
+      const { ms, untilMs } = datacenter.slowStore;
       // The request and the reply each take half of a slow operation.
       const heldMs = Math.max(process.pausedUntilMs - nowMs, Math.min(ms / 2, untilMs - nowMs));
       return heldMs > 0 ? pause(world, heldMs) : storeLatency(deps, rng);

@@ -86,7 +86,8 @@ async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<vo
         break;
       case "suspend": {
         // A suspended datacenter is also unreachable.
-        const [datacenter, ms] = [rng.pick(here), rng.next() * 6_000];
+        const datacenter = rng.pick(here);
+        const ms = rng.next() * 6_000;
         suspend(datacenter, world.schedule.nowMs(), ms);
         hold(deps, datacenter, ms);
         break;
@@ -103,7 +104,9 @@ async function injectFaults(deps: FaultDeps, rng: Rng, state: State): Promise<vo
 
 /** A gray failure: the datacenter stays reachable and loses nothing, but responds late. */
 function stall(world: World, rng: Rng, datacenter: SimDatacenter): void {
-  const [kind, nowMs, servers] = [rng.pick(STALLS), world.schedule.nowMs(), running(datacenter)];
+  const kind = rng.pick(STALLS);
+  const nowMs = world.schedule.nowMs();
+  const servers = running(datacenter);
   if (servers.length === 0 || stalledUntilMs(datacenter) > nowMs) return;
   const untilMs = nowMs + rng.next() * STALL_MS_MAX;
   world.coverage.count("fault", kind);
@@ -216,7 +219,8 @@ function drawPartition(
 
 /** Adds, removes, replaces and destroys datacenters. It never destroys more than the newest epoch tolerates. */
 async function changeMembers({ world, cluster, ledger, faults }: FaultDeps, rng: Rng, state: State): Promise<void> {
-  let [changes, losses] = [faults.reconfigurations, faults.losses];
+  let changes = faults.reconfigurations;
+  let losses = faults.losses;
   cluster.desired.removesByList = world.rng.fork("requests").chance(0.3);
   while (changes + losses > 0) {
     await pause(world, 100 + rng.next() * 2 * faults.membersEveryMs);

@@ -30,7 +30,8 @@ const values = readOptions(import.meta.url, {
   load: { type: "boolean", default: false },
   forgetting: { type: "boolean", default: false },
 });
-const [count, from] = [Number(values.seeds), Number(values.from)];
+const count = Number(values.seeds);
+const from = Number(values.from);
 if (!/^[1-9]$/.test(values.servers ?? "1")) {
   console.error("--servers is a number from 1 to 9");
   process.exit(2);
@@ -52,7 +53,9 @@ const failed: string[] = [];
 const undecided: string[] = [];
 const coverage = new Map<string, number>();
 const seedsWith = new Map<string, number>();
-let [virtualMs, operations, events] = [0, 0, 0];
+let virtualMs = 0;
+let operations = 0;
+let events = 0;
 for (let seed = from; seed < from + count; seed++) {
   const result = await runSeed({ seed, ...fixed, keepsLines: values.trace });
   virtualMs += result.virtualMs;

@@ -308,7 +308,8 @@ export async function settle(
       if (driver !== null) driver.stopped = true;
       driver = homes[0] === undefined ? null : cluster.drive(homes[0]);
     }
-    const [now, all] = [world.schedule.nowMs(), members(cluster, observer)];
+    const now = world.schedule.nowMs();
+    const all = members(cluster, observer);
     const old = overdue(since, all, { nowMs: now, maxMs: SETTLE_MS });
     if (old !== null) return violate(world, "I19", old.message, old.ids);
     const left = unfinished(observer.ledger, all);

@@ -72,8 +72,11 @@ export function workerOf(datacenter: SimDatacenter): Process | undefined {
 }
 
 async function learn(world: World, datacenter: SimDatacenter, learning: Learning, current: () => Learning | null): Promise<void> {
-  let [at, cursor, failures] = [0, "", 0];
-  let [heartbeat, pages] = ["", 0];
+  let at = 0;
+  let cursor = "";
+  let failures = 0;
+  let heartbeat = "";
+  let pages = 0;
   while (current() === learning && !datacenter.lost && world.violation === null) {
     const source = learning.sources[at % learning.sources.length] as ReplicaId;
     const page = await attempt(world, datacenter, (process) => process.replica.learnPage({ source, cursor }));
@@ -87,7 +90,11 @@ async function learn(world: World, datacenter: SimDatacenter, learning: Learning
     failures++;
     cursor = heartbeat;
     // A snapshot transfer can resume only at the same source.
-    if (failures % ATTEMPTS_PER_SOURCE === 0) [at, cursor, heartbeat] = [at + 1, "", ""];
+    if (failures % ATTEMPTS_PER_SOURCE === 0) {
+      at = at + 1;
+      cursor = "";
+      heartbeat = "";
+    }
     await pause(world, BACKOFF_MS);
   }
   while (current() === learning && !datacenter.lost && world.violation === null) {

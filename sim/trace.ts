@@ -17,7 +17,8 @@ export function createTrace({ nowMs, keepsLines }: { readonly nowMs: () => numbe
   const lines: TraceLine[] = [];
   const float = new Float64Array(1);
   const words = new Int32Array(float.buffer);
-  let [low, high] = [0x811c9dc5, 0x01234567];
+  let low = 0x811c9dc5;
+  let high = 0x01234567;
 
   const mixWord = (word: number) => {
     low = Math.imul(low ^ word, 0x01000193);

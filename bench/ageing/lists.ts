@@ -32,7 +32,8 @@ export async function measureLists(measured: Measured, counts: readonly number[]
     await vacuum(measured);
     // The warm-up also outlasts most of the database's background work.
     await listMs("none/");
-    const [behindMs, noneMs] = [await listMs("jobs/"), await listMs("none/")];
+    const behindMs = await listMs("jobs/");
+    const noneMs = await listMs("none/");
     rows.push([formatNumber(count), ...[behindMs, noneMs, behindMs / noneMs].map((figure) => figure.toFixed(2))]);
   }
   console.log(table([`tombstones on ${storeTitles[first.store]}`, "behind them, CPU ms", "behind none, CPU ms", "ratio"], rows, true));

@@ -45,7 +45,8 @@ export function createLog({ share, isHot }: Workload, { owners, executed, epochA
     return { id: idAt(index), epoch: epochAt(index), value, deps: makeDeps(frontier(settled), conflicts) };
   };
   const indexOf = (owner: ReplicaId, slot: number, length: number): number => {
-    let [low, high] = [0, length];
+    let low = 0;
+    let high = length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (topOf(owner, middle + 1) < slot) low = middle + 1;

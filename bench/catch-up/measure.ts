@@ -65,7 +65,8 @@ async function catchUp(world: World, cluster: Cluster, backlog: Backlog): Promis
   cluster.faultProfile = { ...cluster.faultProfile, storeMs: STORE_MS };
   const send = (request: PeerRequest) => own.replica.handle({ header: first.replica.header(0), requests: [request] });
 
-  const [startMs, startCpu] = [world.schedule.nowMs(), process.cpuUsage()];
+  const startMs = world.schedule.nowMs();
+  const startCpu = process.cpuUsage();
   const elapsedMs = (): number => world.schedule.nowMs() - startMs;
   served.length = instances;
   while ((await own.replica.lag()) === 0) await pause(world, POLL_MS);

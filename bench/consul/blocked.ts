@@ -87,7 +87,8 @@ function whileBlocked(signal: AbortSignal, { gateway, url }: Apis, paths: readon
       });
     await untilBlocked(0);
     for (let first = 0; first < paths.length; first += batchSize) {
-      const [send, batch] = [connect(scope, url), paths.slice(first, first + batchSize)];
+      const send = connect(scope, url);
+      const batch = paths.slice(first, first + batchSize);
       for (const path of batch) send("GET", path).then(() => fail(new Error(`${path} returned without a change`)), fail);
       await untilBlocked(first + batch.length);
       // A query counts as blocked during its first read. This list queues behind those reads.

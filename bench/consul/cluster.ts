@@ -29,7 +29,8 @@ export async function startApis(scope: Scope, options: Pick<ClusterOptions, "dat
   const { place, pids } = cluster.datacenters()[0] as Datacenter;
   const url = consulUrl(place);
   await untilReady([url], scope.signal);
-  const [nativeUrl, pid] = [apiUrl(place), pids().consul as number];
+  const nativeUrl = apiUrl(place);
+  const pid = pids().consul as number;
   const all = [pid, ...pids().server, pids().store as number];
   return { native: connect(scope, nativeUrl), nativeUrl, gateway: connect(scope, url), url, pid, pids: all };
 }

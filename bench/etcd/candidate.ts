@@ -146,7 +146,8 @@ function cpuBy(ms: (group: keyof CpuMs) => number): CpuMs {
 
 async function cpuPercentUntil(cluster: Cluster, end: Promise<unknown>): Promise<number | null> {
   const { store } = cluster.pids();
-  const [before, beganMs] = [cpuSecondsOf(store, []), performance.now()];
+  const before = cpuSecondsOf(store, []);
+  const beganMs = performance.now();
   await end;
   const after = cpuSecondsOf(store, []);
   return before === null || after === null ? null : (100 * 1_000 * (after - before)) / (performance.now() - beganMs);

@@ -15,7 +15,8 @@ const margin = 20;
 const headerHeight = 64;
 const panelHeight = 250;
 /** The heights in a panel of the tallest bar, and of the title and the value above it. */
-const [barHeightMax, barTop] = [150, 44];
+const barHeightMax = 150;
+const barTop = 44;
 const barWidthMax = 48;
 
 /** @returns null if no regions were measured */
@@ -60,7 +61,8 @@ function drawPanel({ part, series }: Panel, top: number): string[] {
     const middle = margin + (index + 0.5) * groupWidth;
     const left = middle - (barWidth * series.length) / 2;
     const bars = series.flatMap((each, position) => {
-      const [x, ms] = [left + position * barWidth, latencyMs(each, index, "p50Ms")];
+      const x = left + position * barWidth;
+      const ms = latencyMs(each, index, "p50Ms");
       return [
         rectangle(each.candidate, x + 1, yOf(ms), barWidth - 2, bottom - yOf(ms)),
         text(each.leader === null ? "small name" : "small", x + barWidth / 2, yOf(ms) - 5, `${Math.round(ms)}`),

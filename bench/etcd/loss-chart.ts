@@ -94,7 +94,8 @@ function heightShare(ms: number): number {
 }
 
 function drawPanel({ runs, column, row }: Panel, { beforeMs, afterMs, bucketMs }: LossTiming): string[] {
-  const [left, top] = [margin + column * panel.width, headerHeight + row * panel.height];
+  const left = margin + column * panel.width;
+  const top = headerHeight + row * panel.height;
   const xOf = (ms: number) => round(left + plot.left + (plot.width * (ms + beforeMs)) / (beforeMs + afterMs));
   const yOf = (ms: number) => round(top + plot.top + plot.height * (1 - heightShare(ms)));
   const curves = keyClasses.map((keys) => {

@@ -65,7 +65,8 @@ function summary(results: Results): string | null {
 }
 
 function machine(results: Results): string | null {
-  const [candidates, builds] = [["etcd" as const, ...buildsOf(results)], buildsOf(results)];
+  const candidates = ["etcd" as const, ...buildsOf(results)];
+  const builds = buildsOf(results);
   const others = Object.values<Workload>(onMachine)
     .filter((workload) => workload !== onMachine.single)
     .map((workload) => (workload.clients(3) === 1 ? p50Of(workload) : rateOf(workload)));
@@ -114,7 +115,8 @@ function cpuTime(results: Results): string | null {
 }
 
 function cold(results: Results): string | null {
-  const [candidates, builds] = [["etcd" as const, ...buildsOf(results)], buildsOf(results)];
+  const candidates = ["etcd" as const, ...buildsOf(results)];
+  const builds = buildsOf(results);
   const runs = results.runs.filter(({ round }) => round === "cold");
   const rows = [singleP50, singleCpu, rateOf(onMachine.writes64)].map(({ title, workload, digits, of }) => {
     const coldOf = (id: CandidateId) => runs.filter((run) => run.candidate === id && run.workload === workload.id).map(of)[0] ?? Number.NaN;

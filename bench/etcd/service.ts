@@ -75,7 +75,8 @@ async function run(load: Load): Promise<Measured> {
   await loops;
   await writer.close();
   latenciesMs.sort((a, b) => a - b);
-  const [p50Ms, p99Ms] = [quantile(latenciesMs, 0.5), quantile(latenciesMs, 0.99)];
+  const p50Ms = quantile(latenciesMs, 0.5);
+  const p99Ms = quantile(latenciesMs, 0.99);
   return { requests: latenciesMs.length, p50Ms, p99Ms, seconds, ...failures, endpoints: [] };
 }
 

@@ -35,7 +35,8 @@ const overrides = [
 export async function startRedis(scope: Scope, folder: string, counter: Counter): Promise<CountedRedis> {
   const program = findRedis();
   if (program === null) throw new CommandError("Redis was not found: run npm run setup");
-  const [data, path] = [join(folder, "data"), join(folder, "redis.sock")];
+  const data = join(folder, "data");
+  const path = join(folder, "redis.sock");
   mkdirSync(data);
   const config = writeRedisFiles({ folder, data, port: 0, allowsAnonymous: true });
   const [command = "", ...args] = counter.command([program, config, "--unixsocket", path, ...overrides]);

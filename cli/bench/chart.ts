@@ -9,7 +9,8 @@ const frame = { left: 60, width: 560, height: 180 };
 /** @param places names of the datacenters, in the order of `result.each` */
 export function drawChart(title: string, places: readonly string[], runs: readonly ChartedRun[]): string {
   const legendHeight = 16 * places.length;
-  const [firstTop, secondTop] = [70 + legendHeight, 70 + legendHeight + frame.height + 90];
+  const firstTop = 70 + legendHeight;
+  const secondTop = 70 + legendHeight + frame.height + 90;
   const total = { width: frame.left + frame.width + 30, height: secondTop + frame.height + 50 };
   return [
     svgStart(total.width, total.height, title, 11),

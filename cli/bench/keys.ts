@@ -10,7 +10,8 @@ export function zipfKeys(exponent: number, count: number, random: () => number):
   }
   return () => {
     const wanted = random() * sum;
-    let [low, high] = [0, count - 1];
+    let low = 0;
+    let high = count - 1;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((upTo[middle] as number) < wanted) low = middle + 1;

@@ -34,7 +34,11 @@ export function plan(kind: Kind, options: PlanOptions): PlannedRun[] {
   const { clientsEach, ratePerSecond, prefix, keys, commands } = options;
   const value = "v".repeat(options.valueBytes);
   const run = (name: string, each: number, makeRequest: MakeRequest, prepare: PlannedRun["prepare"] = null): PlannedRun => ({
-    ...{ name, clientsEach: each, ratePerSecond, makeRequest, prepare },
+    name,
+    clientsEach: each,
+    ratePerSecond,
+    makeRequest,
+    prepare,
   });
   const several = (key: (n: number) => string) =>
     setCommands(

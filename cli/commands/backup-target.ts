@@ -59,7 +59,8 @@ export function fileTarget({ path, mode }: Extract<Place, { kind: "file" }>, isS
 }
 
 async function removeAbandoned(path: string): Promise<void> {
-  const [folder, file] = [dirname(path), basename(path)];
+  const folder = dirname(path);
+  const file = basename(path);
   for (const name of await readdir(folder)) {
     if (!name.startsWith(file) || !/^(\.[0-9a-f]{8})?\.part$/.test(name.slice(file.length))) continue;
     const part = join(folder, name);

@@ -64,10 +64,8 @@ async function run(kind: Kind, context: Context<Options>): Promise<ExitCode> {
     readShare: numberOf("--reads", options.reads ?? "0", 0, 1),
     prefix: `bench/${process.pid}.${Date.now().toString(36)}`,
   });
-  const [seconds, warmUpSeconds] = [
-    durationOf("--seconds", options.seconds, 0.1, 86_400),
-    durationOf("--warm-up", options.warmUp, 0, 3_600),
-  ];
+  const seconds = durationOf("--seconds", options.seconds, 0.1, 86_400);
+  const warmUpSeconds = durationOf("--warm-up", options.warmUp, 0, 3_600);
   const target = await targetOf(kind, context);
   try {
     if (options.json !== true) note(`runs: ${runs.length}, each with ${warmUpSeconds} s to warm up and ${seconds} s that count`);
@@ -120,7 +118,8 @@ async function measure(run: PlannedRun, target: Target, times: { seconds: number
   const after = await spentBy(own);
   const share = times.seconds / (times.seconds + times.warmUpSeconds);
   const each = (what: keyof Spent) => {
-    const [from, to] = [before[what], after[what]];
+    const from = before[what];
+    const to = after[what];
     return from === null || to === null || result.all.count === 0 ? null : Math.round(((to - from) * share) / result.all.count);
   };
   return {

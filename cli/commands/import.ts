@@ -56,7 +56,8 @@ export const importKeys = withClient<Options>(async (context, [file = "-"]) => {
   if (options.prefix === "--strict-source") throw new UsageError("--prefix lacks its value: give it before --strict-source");
   if (options.only === "") throw new UsageError("--only is empty: give at least one character. For a whole backup, use epoxy restore");
   refuseGarbled([options.prefix ?? "", options.only ?? ""]);
-  const [prefix, only] = [binaryName(keyOf(options.prefix ?? "", options)), binaryName(keyOf(options.only ?? "", options))];
+  const prefix = binaryName(keyOf(options.prefix ?? "", options));
+  const only = binaryName(keyOf(options.only ?? "", options));
   if (options.prune && !(options.overwrite && prefix.endsWith("/")))
     throw new UsageError("--prune deletes keys, so it needs --overwrite and a --prefix that ends with /");
   if (Number.isFinite(deletesMaxOf(options)) && !options.prune)
@@ -154,7 +155,9 @@ async function importStream({ client, options, json: isJson }: Context<Options>,
   const problems = optionAsPrefix(options.prefix);
   const repeats = new RepeatedKeys();
   let counts: ImportCounts = { written: 0, kept: 0, different: { count: 0, keys: [] } };
-  let [total, leased, repeated] = [0, 0, 0];
+  let total = 0;
+  let leased = 0;
+  let repeated = 0;
   async function* toWrite(): AsyncGenerator<readonly Entry[]> {
     let index = 0;
     const isWritten = ({ key, isLeased }: Entry): boolean => {

@@ -15,7 +15,9 @@ type Options = {
 type PutOptions = Options & { readonly lease?: string; readonly ttl?: string };
 
 export const put = withClient<PutOptions>(async ({ client, options, json: asJson }, [text = "", value = ""]) => {
-  const [key, given, ttl] = [keyOf(text, options), conditions(options), ttlOf(options.ttl)];
+  const key = keyOf(text, options);
+  const given = conditions(options);
+  const ttl = ttlOf(options.ttl);
   const bytes = value === "-" ? await readInput("-") : value;
   const response = await client.put(key, bytes, { ...given, ...ttl, lease: options.lease });
   if (asJson) json(response);

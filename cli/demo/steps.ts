@@ -30,7 +30,8 @@ export async function writeEverywhere(stage: Stage): Promise<void> {
     const tookMs: number[] = [];
     const paths: Record<ProposalResponse["path"], number> = { fast: 0, slow: 0, recovered: 0 };
     for (let count = 0; count < writesEach; count++) {
-      const [key, value] = [`hello/${name}/${count}`, `from ${name}`];
+      const key = `hello/${name}/${count}`;
+      const value = `from ${name}`;
       const startedMs = performance.now();
       const response = await client.propose([{ kind: "set", key, value }]);
       tookMs.push(performance.now() - startedMs);
@@ -104,7 +105,8 @@ export async function readNearby(stage: Stage): Promise<void> {
       }
       return { median: ms(percentile(tookMs, 0.5)), local };
     };
-    const [bounded, linearizable] = [await measure({ maxAgeMs }), await measure({})];
+    const bounded = await measure({ maxAgeMs });
+    const linearizable = await measure({});
     say(
       `   ${name}: ${bounded.median} (${bounded.local} of ${readsEach} reads were local), against ${linearizable.median} for a linearizable read`,
     );

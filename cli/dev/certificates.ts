@@ -20,7 +20,8 @@ export function writeCertificates(folder: string, hosts: readonly string[]): voi
 
 /** The settings of a server or worker. */
 export function tlsSettings(folder: string) {
-  const [cert, key] = [certFile(folder), keyFile(folder)];
+  const cert = certFile(folder);
+  const key = keyFile(folder);
   return { "api-tls-cert": cert, "api-tls-key": key, "peer-tls-cert": cert, "peer-tls-key": key, "peer-tls-ca": caFile(folder) };
 }
 

@@ -62,7 +62,8 @@ export function createDatacenter({ watch, places, isFormed, ...rest }: Datacente
   let isStopped = false;
 
   async function storeIsUp(): Promise<boolean> {
-    const [pid, data] = [store.pid(), spec.postgresData];
+    const pid = store.pid();
+    const data = spec.postgresData;
     return data === undefined ? redisIsUp(place) : pid !== null && postmasterStatus({ pid, data }) === "ready";
   }
   async function untilNodesMayStart(waiting: Waiting): Promise<void> {

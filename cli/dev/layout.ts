@@ -69,7 +69,8 @@ export function placeOf(number: number, voter: boolean, size: Plan, folder: stri
         : { apiPort: base + 2 * k + 1, peerPort: base + 2 * k + 2 };
     return { ...ports, relayPort: relayed && k === 1 ? base + 3 : null };
   });
-  const [storePort, workerPort] = [base + 2, base + 9];
+  const storePort = base + 2;
+  const workerPort = base + 9;
   // A second server has offset 5. Offset 3 is then free without a relay, and offset 4 with one.
   const consulOffset = size.servers === 1 ? 5 : relayed ? 4 : 3;
   const tlsFolder = size.tls === true ? join(folder, "tls") : null;

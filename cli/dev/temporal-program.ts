@@ -15,7 +15,8 @@ export function temporalDatabase(folder: string): string {
  * @param preferred the CLI for a new database
  */
 export function temporalProgramFor(folder: string, preferred: string, warn: (text: string) => void): string {
-  const [database, versionFile] = [temporalDatabase(folder), join(folder, "temporal.version")];
+  const database = temporalDatabase(folder);
+  const versionFile = join(folder, "temporal.version");
   const versionOf = (path: string): string => outputOf(path, "--version") ?? "";
   if (!existsSync(database)) {
     writeFileSync(versionFile, `${versionOf(preferred)}\n`);

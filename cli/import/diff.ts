@@ -19,7 +19,8 @@ export function printable(text: string): string {
 
 /** The header of the Consul gateway is not text, and would hide the changed lines. */
 export function diffOf(previous: WireBytes, value: WireBytes): string[] {
-  const [before, after] = [flagsOf(previous), flagsOf(value)];
+  const before = flagsOf(previous);
+  const after = flagsOf(value);
   const hunks = hunksOf(fromWire(withoutHeader(previous)), fromWire(withoutHeader(value)));
   return before === after ? hunks : [`\\ Consul flags: ${before} before, ${after} after`, ...hunks];
 }

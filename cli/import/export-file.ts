@@ -56,7 +56,8 @@ export async function* entriesOf(
 ): AsyncGenerator<readonly Entry[]> {
   const prefix = toWire(keyOf(options.prefix ?? "", options));
   const decoder = new EntryDecoder({ limits: fixedLimits, format: options.format, allowIncomplete: options.allowIncomplete, prefix });
-  let [count, isDelimited] = [0, true];
+  let count = 0;
+  let isDelimited = true;
   let lastByte: number | undefined;
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for await (const chunk of uncompressed(read())) {

@@ -49,7 +49,8 @@ export async function planImport(client: Reader, source: KeySet, options: PlanOp
   if (options.prune && source.values.size === 0)
     throw new UsageError("the source has no key to write, so --prune would delete the whole prefix. To do that, use epoxy del --prefix");
   const steps: Step[] = [];
-  let [extra, chars] = [0, 0];
+  let extra = 0;
+  let chars = 0;
   const found = options.prune ? listed(client, source, options) : readByName(client, [...source.values.keys()], options.prefix);
   for await (const [name, stored] of found) {
     const value = source.values.get(name);

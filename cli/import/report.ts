@@ -53,7 +53,9 @@ export async function printPlan(plan: readonly Step[], { leased, atomic, problem
     const steps = among.filter((step) => step.action === action);
     return { count: steps.length, keys: steps.slice(0, NAMED_KEYS_MAX).map(({ name }) => keyNamed(name)) };
   };
-  const [different, skipped, spared] = [named("keep"), named("skip"), named("spare")];
+  const different = named("keep");
+  const skipped = named("skip");
+  const spared = named("spare");
   const withLease = plan.filter(({ lease }) => lease !== undefined);
   const madePermanent = named("update", withLease);
   const written = named("create").count + named("update").count;

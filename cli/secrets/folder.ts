@@ -53,7 +53,8 @@ export function readCertificates(path: string) {
 
 /** @throws UsageError if a file cannot be read, CommandError if the CA cannot issue certificates */
 export function readCa(folder: string): FolderCa {
-  const [certPath, keyPath] = [join(folder, CA_CERT), join(folder, CA_KEY)];
+  const certPath = join(folder, CA_CERT);
+  const keyPath = join(folder, CA_KEY);
   if (isNew(folder)) throw new CommandError(`${folder} has no CA: give the folder that \`epoxy secrets generate\` wrote`);
   const missing = [certPath, keyPath].find((path) => !existsSync(path));
   if (missing !== undefined) throw new CommandError(`${missing} is missing, so no certificate can be issued: copy it back`);

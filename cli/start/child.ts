@@ -28,7 +28,8 @@ export async function runChild(role: Role, flags: Flags, awaitsFiles: boolean): 
 }
 
 function followSupervisor(): () => Lifecycle {
-  const [stopping, skipsDelay] = [new AbortController(), new AbortController()];
+  const stopping = new AbortController();
+  const skipsDelay = new AbortController();
   let isAssembled = false;
   const stop = () => {
     // A process that still waits for its store has nothing to shut down.

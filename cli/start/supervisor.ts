@@ -117,7 +117,10 @@ function launch(
   slot.child = spawn(slot.role, {
     onMessage(message) {
       if (message.kind === "failed") failure = message;
-      else [slot.startedMs, slot.hasEverStarted] = [clock.monotonicMs(), true];
+      else {
+        slot.startedMs = clock.monotonicMs();
+        slot.hasEverStarted = true;
+      }
     },
     onExit(how) {
       slot.child = null;

@@ -67,7 +67,8 @@ export async function listWhole(epoxy: Epoxy, prefix: string, listing: Listing):
   const sampler = createFolderSampler(prefix, listing.folders ?? NO_FOLDERS);
   const entries: Stored[] = [];
   const streams = new Set<Page["stream"]>();
-  let [summary, bytes] = [EMPTY_SUMMARY, 0];
+  let summary = EMPTY_SUMMARY;
+  let bytes = 0;
   try {
     for await (const page of listPages(epoxy, prefix, listing)) {
       const kept = page.entries.filter(({ key }) => sampler.accept(key));

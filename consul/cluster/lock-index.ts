@@ -67,7 +67,10 @@ export function createLockIndex(epoxy: Epoxy, changes: Changes): LockIndex {
 
   const load = (): Promise<void> => (loading ??= list());
   changes.subscribe({ name: CONSUL_PREFIX, isPrefix: true }, (change) => {
-    if (change === "gap") [loading, changed] = [null, null];
+    if (change === "gap") {
+      loading = null;
+      changed = null;
+    }
     if (typeof change === "string") return;
     changed?.add(change.key);
     apply(change);

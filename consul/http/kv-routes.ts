@@ -48,7 +48,8 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
   app.delete("/v1/kv/*", { config: { scope: "write" } }, async (_request, reply) => sendJson(reply, await remove(deps, reply)));
   // The limit leaves room for base64 and for the keys.
   app.put("/v1/txn", { config: { scope: "read", mayBeRead: true }, bodyLimit: 2 * VALUE_BYTES_MAX }, async (request, reply) => {
-    const [operations, parameters] = [parseTransaction(bodyOf(request)), parametersOf(request)];
+    const operations = parseTransaction(bodyOf(request));
+    const parameters = parametersOf(request);
     request.audit?.note({ ...describeOperations(operations), isRead: operations.every(isRead) });
     request.audit?.admit();
     const allowsStale = parameters.has("stale") && !parameters.has("consistent") && operations.every(isRead);
@@ -61,11 +62,13 @@ export function addKvRoutes(app: FastifyInstance, deps: RouteDeps): void {
 
 function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
   const { epoxy, changes } = deps;
-  const [literal, isRaw] = [checkKey(restOf(reply.request)), parameters.has("raw")];
+  const literal = checkKey(restOf(reply.request));
+  const isRaw = parameters.has("raw");
   const read = async (name: string, mode: ReadMode) => {
     const tokenBase = await epoxy.tokenBase(changes.readTimeoutMs());
     const stored = await deps.readKey(name, mode);
-    const [index, item] = [keyIndex(tokenBase, stored.version), itemOf(stored)];
+    const index = keyIndex(tokenBase, stored.version);
+    const item = itemOf(stored);
     const body = item && (isRaw ? item.value : jsonOf([pairOf(name, item, index)]));
     // The two names can have the same version, and a blocking query must notice when one replaces the other.
     return { index: name === literal ? index : prefixIndex(tokenBase, name, summaryOf([stored])), body };
@@ -74,7 +77,8 @@ function getKey(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParam
 }
 
 function getPrefix(deps: RouteDeps, reply: FastifyReply, parameters: URLSearchParams): Promise<FastifyReply> {
-  const [literal, keysOnly] = [checkPrefix(restOf(reply.request)), parameters.has("keys")];
+  const literal = checkPrefix(restOf(reply.request));
+  const keysOnly = parameters.has("keys");
   // Consul still accepts its original misspelling.
   const separator = keysOnly ? (parameters.get("separator") ?? parameters.get("seperator") ?? "") : "";
   const read = async (name: string, mode: ReadMode) => {
@@ -131,7 +135,8 @@ async function remove(deps: RouteDeps, reply: FastifyReply): Promise<boolean> {
   const parameters = parametersOf(request);
   const condition = atMostOneOf(parameters, ["cas", "recurse"]);
   if (condition === "recurse") return removePrefix(deps, reply, checkPrefix(restOf(request)));
-  const [key, index] = [checkKey(restOf(request)), uint64Of(parameters.get("cas"), "cas")];
+  const key = checkKey(restOf(request));
+  const index = uint64Of(parameters.get("cas"), "cas");
   const verb = condition === "cas" ? "delete-cas" : "delete";
   return (await execute(deps, reply, [{ ...NO_ARGUMENTS, verb, key, index }])).errors.length === 0;
 }

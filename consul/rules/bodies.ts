@@ -60,7 +60,9 @@ export function parseSession(body: Uint8Array, { node, prefixes }: Pick<Session,
   const fields = fieldsOf(body.length === 0 ? null : parseBody(body), "the body");
   for (const name of ["namespace", "partition"]) checkTenancy(name, fields.get(name));
   const text = (name: string) => textOf(fields.get(name.toLowerCase()), name);
-  const [checks, ttl, behavior] = [checksOf(fields), text("TTL"), text("Behavior") || "release"];
+  const checks = checksOf(fields);
+  const ttl = text("TTL");
+  const behavior = text("Behavior") || "release";
   const ttlMs = durationMsOf(ttl, "Session TTL");
   if (ttlMs === 0 && checks.length > 0)
     throw new Refusal(

@@ -81,14 +81,16 @@ export function resultsAt(view: View, tokenBase: number, { results, busy }: Tran
 /** The lock record names the holder, because a native client may have overwritten or copied the header (step 4). */
 function stateOf(view: View, tokenBase: number, key: string, isBusy: boolean): KeyState {
   const stored = view(key);
-  const [item, lock] = [itemOf(stored), lockOf(view(LOCKS + key))];
+  const item = itemOf(stored);
+  const lock = lockOf(view(LOCKS + key));
   const held: ConsulValue | null = item === null || stored.lease !== undefined ? item : { ...item, session: lock?.session ?? null };
   return { item: held, lock, index: keyIndex(tokenBase, stored.version), mustWrite: isBusy || item?.session !== held?.session };
 }
 
 /** Releases or deletes the key if this session holds it and has ended. The lock-delay gets its lease afterwards (step 13). */
 export function planRelease(view: View, key: string, session: string): Plan {
-  const [item, lock] = [itemOf(view(key)), lockOf(view(LOCKS + key))];
+  const item = itemOf(view(key));
+  const lock = lockOf(view(LOCKS + key));
   if (lock?.session !== session || view(SESSIONS + session).value !== null) return { writes: [] };
   const writes: Write[] = [{ key: LOCKS + key, value: lock.delayMs > NO_DELAY_MS ? JSON.stringify({ ...lock, session: null }) : null }];
   if (item?.session === session)

@@ -40,7 +40,10 @@ export function createAdministration(invoke: Invoke, endpoints: readonly string[
     return begin("forget-deleted", options);
   };
   const get = <T>(path: string, options: CallOptions, take: Call<T>["take"]): Call<T> => ({
-    ...{ method: "GET", path, effect: "read", take },
+    method: "GET",
+    path,
+    effect: "read",
+    take,
     ...callOptionsOf(options),
   });
   const instancePath = (id: string) => `/v1/instances/${percentEncode(id, "an instance")}`;

@@ -20,7 +20,10 @@ export function createPauseDetector(clock: Clock): PauseDetector {
     toMs: Number.NEGATIVE_INFINITY,
     tick() {
       const nowMs = clock.monotonicMs();
-      if (tickedMs !== null && nowMs - tickedMs > PAUSE_THRESHOLD_MS) [pause.fromMs, pause.toMs] = [tickedMs, nowMs];
+      if (tickedMs !== null && nowMs - tickedMs > PAUSE_THRESHOLD_MS) {
+        pause.fromMs = tickedMs;
+        pause.toMs = nowMs;
+      }
       tickedMs = nowMs;
       return nowMs;
     },

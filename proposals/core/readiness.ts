@@ -48,8 +48,10 @@ export function createReadiness(context: () => Context): Readiness {
     tick() {
       const { identity, clock } = context();
       // A datacenter that has not joined yet misses nothing.
-      if (identity.replica === null) [state.contactMs, state.catchUp] = [clock.monotonicMs(), null];
-      else backlog();
+      if (identity.replica === null) {
+        state.contactMs = clock.monotonicMs();
+        state.catchUp = null;
+      } else backlog();
     },
     recordSync(peer, sentMs) {
       state.syncSentMs.set(peer, sentMs);
@@ -102,7 +104,8 @@ function advance(ctx: Context, state: State): number | null {
   const { loggedMs } = state;
   // The state changes first, because the server's logger reads the replica's report, which calls this again.
   if (backlog === 0) {
-    [state.catchUp, state.loggedMs] = [null, null];
+    state.catchUp = null;
+    state.loggedMs = null;
     if (loggedMs !== null) ctx.log.info({ tookMs: Math.round(nowMs - loggedMs) }, "this datacenter has caught up");
   } else if (loggedMs === null) {
     state.loggedMs = nowMs;

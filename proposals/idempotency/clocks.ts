@@ -26,7 +26,8 @@ export function agreedTime(ctx: Context): number | null {
     .sort((a, b) => a - b);
   const { slow } = thresholds(currentLink(ctx)?.voters.length ?? 1);
   const isAgreed = clocks.some((ms, i) => (clocks[i + slow - 1] ?? Number.POSITIVE_INFINITY) - ms <= fixedLimits.clocksAgreeMs);
-  const [low, high] = [clocks[Math.ceil(clocks.length / 2) - 1], clocks[Math.floor(clocks.length / 2)]];
+  const low = clocks[Math.ceil(clocks.length / 2) - 1];
+  const high = clocks[Math.floor(clocks.length / 2)];
   if (!isAgreed || low === undefined || high === undefined) return null;
   return Math.min(Math.max(ctx.clock.wallMs(), low - fixedLimits.clocksDifferMs), high + fixedLimits.clocksDifferMs);
 }

@@ -56,7 +56,10 @@ export function createClosedHours({ store, clock, limits }: Pick<Ports, "store" 
         const open = states.indexOf(null);
         closed += open === -1 ? states.length : open;
         if (open === -1) continue;
-        if (newest === null || closed > newest) [newest, foundMs] = [closed, clock.monotonicMs()];
+        if (newest === null || closed > newest) {
+          newest = closed;
+          foundMs = clock.monotonicMs();
+        }
         return newest;
       }
     },

@@ -38,7 +38,8 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
     isStarted: () => isStarted,
     tick() {
       isStarted = true;
-      const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+      const nowMs = clock.monotonicMs();
+      const wallMs = clock.wallMs();
       // On Linux the monotonic clock stops while the machine is suspended.
       const wasPaused = wallMs - tickedWallMs > limits.leaseAbsenceMs;
       tickedWallMs = wallMs;
@@ -47,7 +48,11 @@ export function createExpiryClock({ clock, limits, cluster }: Dependencies): Exp
         countedMs = null;
         return;
       }
-      if (countedMs === null) [countedMs, resumedMs, missed] = [quorumMs, nowMs, null];
+      if (countedMs === null) {
+        countedMs = quorumMs;
+        resumedMs = nowMs;
+        missed = null;
+      }
       // Time before the clock resumed never counts, because a renewal that was seen then has `elapsedMs` as its timestamp.
       const passedMs = Math.max(0, quorumMs - Math.max(countedMs, resumedMs));
       countedMs = Math.max(countedMs, quorumMs);

@@ -54,7 +54,8 @@ async function grantLease(parts: Dependencies, input: Parameters<Replica["grantL
   const { limits, cluster, propose } = parts;
   const { ttlMs, forKey = false, replaces, ...rest } = input;
   cluster.assertSupportsLeases();
-  const [min, max] = [limits.leaseTtlMsMin, fixedLimits.leaseTtlMsMax];
+  const min = limits.leaseTtlMsMin;
+  const max = fixedLimits.leaseTtlMsMax;
   if (!Number.isInteger(ttlMs) || ttlMs < min || ttlMs > max) {
     // The route passes on any JSON, which may be large or have no conversion to text.
     const given = typeof ttlMs === "number" ? `, got ${ttlMs}` : "";

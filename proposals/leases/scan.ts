@@ -53,7 +53,9 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
       lastRole = role;
       if (role === previous) return;
       watch.clear();
-      [cursor, isFirst, nextScanMs] = [null, true, -Infinity];
+      cursor = null;
+      isFirst = true;
+      nextScanMs = -Infinity;
     },
     async scanNext() {
       const nowMs = clock.monotonicMs();
@@ -80,7 +82,9 @@ export function createLeaseScan(parts: Dependencies): LeaseScan {
         } else {
           keyless = [...unseen];
           unseen.clear();
-          [cursor, isFirst, nextScanMs] = [null, false, nowMs + limits.leaseRescanMs];
+          cursor = null;
+          isFirst = false;
+          nextScanMs = nowMs + limits.leaseRescanMs;
           return;
         }
       }

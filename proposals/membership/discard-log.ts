@@ -47,7 +47,8 @@ async function dropPage(ctx: Context, { transferId, epoch, floor }: Discard, ids
   if (truncated.length + later.length === 0) return;
   // Indexes go first, because they are found by the records. The stored floor only grows, so that needs no fence.
   await dropIdleIndexes(ctx, footprintsOf(truncated), floor);
-  const [laterIds, footprints] = [new Set(later.map(({ id }) => id)), footprintsOf(later)];
+  const laterIds = new Set(later.map(({ id }) => id));
+  const footprints = footprintsOf(later);
   await ctx.store.transact((tx) => {
     assertCurrentTransfer(tx, transferId);
     tx.need(() => footprints.map((id) => ({ kind: "index", id })));

@@ -191,7 +191,8 @@ function createStallTimer({ clock, limits }: Context): (left: string | null) => 
     }
     const nowMs = clock.monotonicMs();
     stalledMs = left === missing ? stalledMs + nowMs - (checkedMs ?? nowMs) : 0;
-    [missing, checkedMs] = [left, nowMs];
+    missing = left;
+    checkedMs = nowMs;
     return stalledMs >= limits.leftBehindMs;
   };
 }

@@ -103,7 +103,8 @@ async function transfer(ctx: Context, driver: Driver, { source, from, discarded 
       const page = await learner.learnPage({ source, cursor });
       if (page.problem !== undefined) return { kind: "failed", problem: page.problem };
       if (page.done) return { kind: "complete" };
-      [cursor, failingSinceMs] = [page.cursor, null];
+      cursor = page.cursor;
+      failingSinceMs = null;
       if ((await update(ctx, () => ({ driver: ctx.processName, source, cursor }))) === null)
         return { kind: "failed", problem: "another server has taken it over" };
     } catch (error) {

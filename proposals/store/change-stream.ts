@@ -52,7 +52,10 @@ async function findFirst(first: number, last: number, changeAt: (position: numbe
     const at: number = found === null ? Math.min(high, low + Math.max(0, low - first - 1)) : Math.floor((low + high) / 2);
     const change = await changeAt(at);
     if (change === undefined) low = at + 1;
-    else [found, high] = [change, at - 1];
+    else {
+      found = change;
+      high = at - 1;
+    }
   }
   return found;
 }

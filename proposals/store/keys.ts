@@ -101,7 +101,8 @@ export function afterPrefix(prefix: string): string | null {
 
 /** Eight bytes, the most significant first, so that members sort like ids. */
 export function openMember(id: number): string {
-  const [high, low] = [Math.floor(id / 2 ** 32), id % 2 ** 32];
+  const high = Math.floor(id / 2 ** 32);
+  const low = id % 2 ** 32;
   return String.fromCharCode(
     high >>> 24,
     (high >>> 16) & 255,

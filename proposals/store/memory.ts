@@ -115,7 +115,8 @@ export function memoryBackend(disk: MemoryDisk, hooks: MemoryHooks & { readonly 
   const never = () => new Promise<never>(() => {});
 
   async function travel(direction: "request" | "reply"): Promise<void> {
-    const [before, latency] = [last[direction], hooks.latency?.() ?? null];
+    const before = last[direction];
+    const latency = hooks.latency?.() ?? null;
     if (before !== null || latency !== null) {
       const arrival = Promise.all([before, latency]);
       last[direction] = arrival;
@@ -333,7 +334,8 @@ function change(set: string[], { adds, drops }: Membership): void {
 
 /** Position of the first member that is not below `bound`. */
 function lowerBound(set: readonly string[], bound: string): number {
-  let [low, high] = [0, set.length];
+  let low = 0;
+  let high = set.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if ((set[middle] as string) < bound) low = middle + 1;

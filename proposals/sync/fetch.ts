@@ -299,7 +299,8 @@ function priorityOfFetch(ctx: Context, ids: readonly InstanceId[]): SpacePriorit
   const next = replica === null ? null : linkOf(chain, replica.epoch + 1);
   if (replica === null || next === null || !next.voters.includes(replica.self)) return "replication";
   const ahead = next.voters.filter((id) => !suspected(ctx, id) && (ctx.health.get(id)?.epoch ?? 0) >= next.epoch);
-  const [end, executed] = [boundary(next.settled), ctx.executed.frontier()];
+  const end = boundary(next.settled);
+  const executed = ctx.executed.frontier();
   const left = next.settled.frontier.reduce((sum, [column, top]) => sum + Math.max(0, top - frontierSlot(executed, column)), 0);
   const isNeeded = ahead.length < thresholds(next.voters.length).slow && ids.every((id) => covers(end, id));
   return isNeeded && left <= ctx.limits.pageEntriesMax ? "essential" : "replication";

@@ -74,7 +74,10 @@ async function extend(ctx: Context, segments: Segment[], { column, after, top, s
     const last = segments.at(-1);
     const bytes = storedBytes(record);
     if (last === undefined || last.bytes > segmentBytes) segments.push({ upTo: slotOf(id), bytes });
-    else [last.upTo, last.bytes] = [slotOf(id), last.bytes + bytes];
+    else {
+      last.upTo = slotOf(id);
+      last.bytes = last.bytes + bytes;
+    }
     added += bytes;
   }
   return added;

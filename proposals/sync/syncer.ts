@@ -57,7 +57,8 @@ export function createSyncer(ctx: Context, medianClock: MedianClock): Syncer {
 async function syncRound(ctx: Context, state: State): Promise<void> {
   const advertisedFloor = await ownFloor(ctx);
   const digest = digestText(await ctx.store.digest());
-  [state.advertisedFloor, state.digest] = [advertisedFloor, digest];
+  state.advertisedFloor = advertisedFloor;
+  state.digest = digest;
   // An unresponsive member delays only its own rounds.
   await within(ctx.clock, ctx.limits.syncEveryMs, syncWithAll(ctx, state));
 }

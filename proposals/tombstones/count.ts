@@ -44,7 +44,9 @@ export function createTombstoneCounter(ctx: Context): TombstoneCounter {
 }
 
 async function countAll(ctx: Context): Promise<[tombstones: TombstoneCount, keys: number]> {
-  let [count, keyBytes, scanned] = [0, 0, 0];
+  let count = 0;
+  let keyBytes = 0;
+  let scanned = 0;
   const onPage = (page: readonly string[]) => {
     // The empty key is reserved for the members.
     scanned += page.filter((key) => key !== "").length;

@@ -95,6 +95,7 @@ export function groupByConflicts<T>(batch: readonly T[], conflictsOf: (request: 
     }
     return [...groups.values()].filter((group) => group.length > 0);
   };
-  const [exact, coarse] = [groupByFirst(Infinity), groupByFirst(1)];
+  const exact = groupByFirst(Infinity);
+  const coarse = groupByFirst(1);
   return exact.length <= coarse.length + EXTRA_GROUPS_MAX ? exact : coarse;
 }

@@ -125,7 +125,8 @@ export function replyToV1(reply: PeerReply): v1.Reply {
       return { tag: "Instances", val: { instances } };
     }
     case "kvValue": {
-      const [leased, noted] = [asLeased(reply), asNoted(reply)];
+      const leased = asLeased(reply);
+      const noted = asNoted(reply);
       if (noted !== null) return { tag: "NotedKvValue", val: noted };
       return leased === null ? { tag: "KvValue", val: reply } : { tag: "LeasedKvValue", val: leased };
     }

@@ -14,7 +14,8 @@ import { outputOf } from "../tools.mjs";
  */
 export function addLock(archive) {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-pack-"));
-  const [tar, member] = [join(folder, "archive.tar"), "package/package-lock.json"];
+  const tar = join(folder, "archive.tar");
+  const member = "package/package-lock.json";
   // Root keeps the owner of a file that it extracts, and no other user of a server may change the lock file.
   const owner = outputOf("tar", "--version")?.includes("bsdtar") ? ["--uid=0", "--gid=0"] : ["--owner=0", "--group=0"];
   try {

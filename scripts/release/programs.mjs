@@ -6,7 +6,8 @@ import { findEngine } from "./image.mjs";
  * @throws {Error} that names every missing program
  */
 export function requirePrograms(others) {
-  const [helm, engine] = [findHelm(), findEngine()];
+  const helm = findHelm();
+  const engine = findEngine();
   const missing = others.filter((name) => onPath(name) === null);
   if (helm !== null && engine !== null && missing.length === 0) return { helm, engine };
   if (helm === null) missing.push("Helm 3 or newer");

@@ -49,7 +49,9 @@ export async function searchChanges<Item>({ store: own, limits, clock }: SearchD
   const deadlineMs = clock.monotonicMs() + SEARCH_MS_MAX;
   const first = Math.min(given === null ? last : given.position - (given.index === 0 ? 1 : 0), last);
   const needsValues = (keysOnly: Change) => search.itemsOf(keysOnly).some((item) => search.needsValues?.(item) ?? true);
-  let [end, limit, bytes] = [first, FIRST_PAGE_SIZE, 0];
+  let end = first;
+  let limit = FIRST_PAGE_SIZE;
+  let bytes = 0;
   let atMs: number | undefined;
   const endAt = (cursor: string | null): Searched => ({ cursor, changes: first - end, atMs });
   while (end > 0) {

@@ -27,11 +27,13 @@ export type Blocks = {
 
 export function createBlocks(bytesMax: number): Blocks {
   let blocks: Block[] = [];
-  let [bytes, records] = [0, 0];
+  let bytes = 0;
+  let records = 0;
 
   /** The index of the first block that ends above the key. */
   function search(key: string): number {
-    let [low, high] = [0, blocks.length];
+    let low = 0;
+    let high = blocks.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if ((blocks[middle] as Block).before <= key) low = middle + 1;
@@ -67,7 +69,8 @@ export function createBlocks(bytesMax: number): Blocks {
       return block?.from === from && block.before <= before;
     },
     sum(range) {
-      let [summary, before] = [EMPTY_SUMMARY, range.from];
+      let summary = EMPTY_SUMMARY;
+      let before = range.from;
       for (let at = search(range.from), end = search(range.before); at < end; at++) {
         const block = blocks[at] as Block;
         if (block.from !== before) break;
@@ -90,7 +93,9 @@ export function createBlocks(bytesMax: number): Blocks {
     },
     invalidate,
     clear() {
-      [blocks, bytes, records] = [[], 0, 0];
+      blocks = [];
+      bytes = 0;
+      records = 0;
     },
   };
 }

@@ -55,7 +55,8 @@ async function listLive(deps: Dependencies, range: PrefixRange, input: CollectIn
   // The empty key is never listed, and would make a short page of the root read on.
   let after: Key | null = input.after ?? ("" as Key);
   let { read } = input;
-  let [limit, bytes] = [separator === "" ? fixedLimits.listEntriesMax : KEYS_AFTER_SKIP, 0];
+  let limit = separator === "" ? fixedLimits.listEntriesMax : KEYS_AFTER_SKIP;
+  let bytes = 0;
   for (;;) {
     const page = await deps.replica.list({ prefix, after, limit, delimiter: "", read, timeoutMs });
     for (const entry of page.entries) {
@@ -70,7 +71,9 @@ async function listLive(deps: Dependencies, range: PrefixRange, input: CollectIn
     const room = fixedLimits.listEntriesMax - entries.length;
     const isFull = separator === "" || room === 0 || bytes >= deps.limits.pageBytesMax;
     if (isFull || before === range.before || deps.clock.monotonicMs() >= endMs) return { entries, before };
-    [after, read, limit] = [predecessorOf(before), "local", Math.min(room, isSkipping ? KEYS_AFTER_SKIP : 2 * limit)];
+    after = predecessorOf(before);
+    read = "local";
+    limit = Math.min(room, isSkipping ? KEYS_AFTER_SKIP : 2 * limit);
   }
 }
 

@@ -26,7 +26,8 @@ export function successorOf(key: string): string {
 /** The highest possible key below this one; null below the first. */
 export function predecessorOf(key: string): Key | null {
   if (key === "") return null;
-  const [head, last] = [key.slice(0, -1), key.charCodeAt(key.length - 1)];
+  const head = key.slice(0, -1);
+  const last = key.charCodeAt(key.length - 1);
   return (last === 0 ? head : (head + String.fromCharCode(last - 1)).padEnd(fixedLimits.keyBytesMax, "\xff")) as Key;
 }
 

@@ -36,7 +36,8 @@ export async function readBlocks(store: Pick<ScanStore, "read">, { from, before,
   const count = Math.max(1, Math.ceil(summaries.length / BLOCK_RECORDS));
   const startOf = (block: number): number => Math.floor((block * summaries.length) / count);
   return Array.from({ length: count }, (_, i) => {
-    const [start, end] = [startOf(i), startOf(i + 1)];
+    const start = startOf(i);
+    const end = startOf(i + 1);
     const { sum, hash } = summaries.slice(start, end).reduce(addSummaries, EMPTY_SUMMARY);
     return { from: i === 0 ? from : (keys[start] as string), before: keys[end] ?? before, sum, hash, records: end - start };
   });

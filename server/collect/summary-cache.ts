@@ -72,13 +72,17 @@ export function createSummaryCache(deps: Dependencies, bytesMax: number = CACHE_
       }
       usedMs = clock.monotonicMs();
       await catchUp();
-      let [summary, from, limit] = [EMPTY_SUMMARY, range.from, STEP_NAMES.first];
+      let summary = EMPTY_SUMMARY;
+      let from = range.from;
+      let limit = STEP_NAMES.first;
       while (from < range.before) {
         const rest = { ...range, from };
         const isCached = blocks.hasStartOf(rest);
         if (!isCached && from !== range.from && clock.monotonicMs() >= endMs) break;
         const part = isCached ? blocks.sum(rest) : await exclusively(() => scan(rest, limit));
-        [summary, from, limit] = [addSummaries(summary, part.summary), part.before, isCached ? STEP_NAMES.first : STEP_NAMES.later];
+        summary = addSummaries(summary, part.summary);
+        from = part.before;
+        limit = isCached ? STEP_NAMES.first : STEP_NAMES.later;
       }
       return { summary, before: from };
     },
@@ -121,6 +125,7 @@ function createInvalidator(deps: Dependencies, blocks: Blocks): () => Promise<vo
     const last = await store.lastChange();
     if (current === storage && (await readChangesUpTo(parsePosition(last)))) return;
     blocks.clear();
-    [position, storage] = [last, current];
+    position = last;
+    storage = current;
   };
 }

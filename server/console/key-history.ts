@@ -45,7 +45,8 @@ export async function pastValue(
   key: Key,
   query: { readonly position?: string; readonly version?: string },
 ): Promise<{ readonly value: JsonBytes | null }> {
-  const [position, version] = [positiveOf(query.position, "query.position"), positiveOf(query.version, "query.version")];
+  const position = positiveOf(query.position, "query.position");
+  const version = positiveOf(query.version, "query.version");
   const needsValues = (keysOnly: Change) => writesOf(keysOnly, key).length > 0;
   const [change] = await (store.scans ?? store).changesBackFrom(`0-${position}`, { limit: 1, bytesMax: 1, needsValues });
   const states = change === undefined ? [] : writesOf(change, key).flatMap(({ state, previous }) => [state, previous]);

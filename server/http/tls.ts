@@ -100,7 +100,8 @@ export function addTls(app: FastifyInstance, tls: Live<Tls | null>, policy: Clie
   const caAtAccept = new Map<string, { readonly ca: Tls["ca"] }>();
   const addressesOf = (socket: Socket) => `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
   server.on("connection", (socket: Socket) => {
-    const [addresses, accepted] = [addressesOf(socket), { ca: tls.now()?.ca ?? null }];
+    const addresses = addressesOf(socket);
+    const accepted = { ca: tls.now()?.ca ?? null };
     caAtAccept.set(addresses, accepted);
     socket.once("close", () => caAtAccept.get(addresses) === accepted && caAtAccept.delete(addresses));
   });

@@ -9,7 +9,8 @@ export const MAC_BYTES = 16;
 
 const BLOCK_BYTES = 64;
 const HASH_BYTES = 32;
-const [INNER_PAD, OUTER_PAD] = [0x36, 0x5c];
+const INNER_PAD = 0x36;
+const OUTER_PAD = 0x5c;
 /** A longer frame is not copied. */
 const SHORT_BYTES_MAX = 4_096;
 

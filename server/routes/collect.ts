@@ -22,7 +22,8 @@ export function addCollectRoute(app: FastifyInstance, deps: AppDeps, admission: 
   app.get("/gateway/collect", { config: { scope: "read" }, schema: { hide: true } }, async ({ originalUrl, headers }, reply) => {
     const query = parseQuery(originalUrl, PARAMETERS);
     const { separator = "", keysPerFolder = "1" } = query;
-    const [read, entries] = [oneOf(query.read, LIST_MODES, "query.read"), oneOf(query.entries, ENTRIES, "query.entries")];
+    const read = oneOf(query.read, LIST_MODES, "query.read");
+    const entries = oneOf(query.entries, ENTRIES, "query.entries");
     if (entries === "none" && read !== "local") throw expected("query.read", "local, since query.entries is none");
     if (!/^[1-9]\d{0,8}$/.test(keysPerFolder)) throw expected("query.keysPerFolder", "an integer from 1 to 999999999");
     assertNoLoss(deps.replica.report());

@@ -126,6 +126,7 @@ function lastKeyOf(prefix: string): Key {
 
 /** The greatest possible key below a prefix that is not empty. */
 function lastKeyBefore(prefix: string): Key {
-  const [head, last] = [prefix.slice(0, -1), prefix.charCodeAt(prefix.length - 1)];
+  const head = prefix.slice(0, -1);
+  const last = prefix.charCodeAt(prefix.length - 1);
   return last === 0 ? (head as Key) : lastKeyOf(head + String.fromCharCode(last - 1));
 }

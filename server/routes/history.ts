@@ -49,7 +49,9 @@ export function addHistoryRoute(app: FastifyInstance, deps: AppDeps, admission: 
     const limit = query.limit === undefined ? VERSIONS.default : Math.min(positiveOf(query.limit, "query.limit"), VERSIONS.max);
     const mode = LIST_MODES.find((known) => known === (query.read ?? "linearizable"));
     if (mode === undefined) throw expected("query.read", LIST_MODES.join(" or "));
-    const [isPreview, timeoutMs, cursor] = [booleanOf(query.preview, "query.preview"), timeoutOf(headers), query.cursor || undefined];
+    const isPreview = booleanOf(query.preview, "query.preview");
+    const timeoutMs = timeoutOf(headers);
+    const cursor = query.cursor || undefined;
     assertNoLoss(deps.replica.report());
     // A linearizable read waits until this datacenter has executed every acknowledged write of the key.
     const read = () => deps.replica.read(key, mode, timeoutMs);

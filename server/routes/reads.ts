@@ -57,7 +57,8 @@ export async function readKeys(deps: AppDeps, admission: Admission, request: Rou
   request.audit?.note({ keys: keys.map((key) => ({ key, action: "get" })) });
   for (const key of keys) checkPermission(permissions, "read", key);
   const { replica } = deps;
-  const [timeoutMs, commands] = [timeoutOf(headers), keys.length];
+  const timeoutMs = timeoutOf(headers);
+  const commands = keys.length;
   budget?.spendKeys(keys.length);
   const readEach = (leftMs: number, read: ReadKey) =>
     readAll(deps, budget ?? createReadBudget(deps.limits.resultsBytesMax), keys, leftMs, read);

@@ -27,7 +27,8 @@ export function reloaded(running: Reloadable, next: Settings): Reloadable {
 
 /** The changed settings that are read only at startup, by their names in the config file. */
 export function awaitingRestart(started: Settings, next: Settings): string[] {
-  const [before, after] = [fixedAtStartup(started), fixedAtStartup(next)];
+  const before = fixedAtStartup(started);
+  const after = fixedAtStartup(next);
   const changed = Object.keys(before).filter((name) => !isSame(before[name], after[name]));
   if (!isSameStore(started.storeUrl, next.storeUrl)) changed.push("store");
   const usesRedisName = started.sources["store"] === undefined && next.sources["store"] === undefined;

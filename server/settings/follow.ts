@@ -63,7 +63,9 @@ export function followSettings({ settings, again, log, pollMs = POLL_MS, signal 
       log.warn({ settings: waiting }, "these settings have changed, but take effect only after a restart");
     if (!isSignal && !isSame(accepted.replicas, next.replicas))
       log.warn({ settings: ["replicas"] }, "the list of replicas has changed, but takes effect only when a server gets SIGHUP or restarts");
-    [running, accepted, refusal] = [after, next, null];
+    running = after;
+    accepted = next;
+    refusal = null;
   };
 
   const reload = async (cause: "signal" | "change" | "retry") => {

@@ -23,8 +23,11 @@ type Diagnostics = { readonly problems: string[]; readonly warnings: string[] };
 
 export function readSecrets(input: Input, diagnostics: Diagnostics) {
   const { one } = input.secrets;
-  const [peers, tokens] = [peerSecrets(input, diagnostics), apiTokens(input, diagnostics)];
-  const [api, peer, temporal] = [one(passphraseVariable("api")), one(passphraseVariable("peer")), one("TEMPORAL_API_KEY")];
+  const peers = peerSecrets(input, diagnostics);
+  const tokens = apiTokens(input, diagnostics);
+  const api = one(passphraseVariable("api"));
+  const peer = one(passphraseVariable("peer"));
+  const temporal = one("TEMPORAL_API_KEY");
   const sources = {
     peerSecrets: peers.source,
     tokens: tokens.source,
@@ -60,7 +63,10 @@ function peerSecrets({ environment, file, readFile }: Input, { problems, warning
       problems.push(`EPOXY_PEER_SECRET_FILE ${path}: ${whyUnreadable(error)}`);
     }
   }
-  if (texts.length === 0) [texts, source] = [[...(file.peerSecrets ?? [])], FROM_FILE];
+  if (texts.length === 0) {
+    texts = [...(file.peerSecrets ?? [])];
+    source = FROM_FILE;
+  }
   if (texts.length > PEER_SECRETS_MAX)
     problems.push(`there are ${texts.length} peer secrets: give at most ${PEER_SECRETS_MAX}, first the one that signs`);
   if (!texts.every(isLong)) problems.push(`a peer secret must have at least ${PEER_SECRET_BYTES_MIN} bytes (try: openssl rand -hex 32)`);

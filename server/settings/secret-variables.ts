@@ -27,7 +27,8 @@ export function createSecretVariables(
   const files: string[] = [];
   const read = (name: string, linesMax: number): GivenSecret[] => {
     const source = `${name}_FILE`;
-    const [value, path] = [variable(environment, name), variable(environment, source)];
+    const value = variable(environment, name);
+    const path = variable(environment, source);
     // Only a warning, since an entrypoint script may set the variable from its file.
     if (value !== null && path !== null) warnings.push(`${source} is ignored, because ${name} is set: unset one of them`);
     if (value !== null) return [{ value, source: name }];

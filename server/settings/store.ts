@@ -63,7 +63,8 @@ function chooseUrl(origins: StoreOrigins, { problems, warnings }: Diagnostics): 
   const allRedis = urlsOf("redis", origins);
   // Another program's variable must not move a datacenter to another database.
   const redises = stores.length === 0 ? allRedis : allRedis.filter(({ isForeign }) => !isForeign);
-  const [store, redis] = [stores[0], redises[0]];
+  const store = stores[0];
+  const redis = redises[0];
   const chosen = store === undefined || (redis !== undefined && redis.level < store.level) ? redis : store;
   if (store !== undefined && redis !== undefined && store.value !== redis.value) {
     if (store.level === redis.level) problems.push(`${describe(store)} and ${describe(redis)} have different URLs: give only one of them`);

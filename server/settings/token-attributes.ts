@@ -13,7 +13,8 @@ export function resolveAttributes(entries: readonly ApiToken[], { problems, warn
   const collect = (field: "name" | "idempotencyNamespace"): Map<string, string> => {
     const found = new Map<string, string>();
     for (const entry of entries) {
-      const [value, what] = [entry[field], `the ${field} of a token of scope ${entry.scope}`];
+      const value = entry[field];
+      const what = `the ${field} of a token of scope ${entry.scope}`;
       if (value === undefined) continue;
       if (!ATTRIBUTE.test(value))
         problems.push(`${what} must be 1 to 63 letters, digits, '.', '_', '@' or '-' and begin with a letter or digit`);
@@ -23,7 +24,8 @@ export function resolveAttributes(entries: readonly ApiToken[], { problems, warn
     }
     return found;
   };
-  const [names, namespaces] = [collect("name"), collect("idempotencyNamespace")];
+  const names = collect("name");
+  const namespaces = collect("idempotencyNamespace");
   if (names.size + namespaces.size === 0) return [...entries];
   const tokens = entries.map((entry) => ({
     ...entry,

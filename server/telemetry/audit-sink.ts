@@ -21,7 +21,8 @@ export type AuditSink = {
 
 /** It bypasses `process.stdout`, which writes synchronously to files and terminals. */
 export function stdoutSink(): AuditSink {
-  const [out, err] = [fstatSync(1), fstatSync(2)];
+  const out = fstatSync(1);
+  const err = fstatSync(2);
   const isSharedPipe = !out.isFile() && out.dev === err.dev && out.ino === err.ino;
   return { batchBytesMax: isSharedPipe ? ATOMIC_BYTES_MAX : BATCH_BYTES_MAX, append: (bytes) => writeAll(1, bytes) };
 }

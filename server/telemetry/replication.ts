@@ -56,7 +56,9 @@ export function trackReplication({ clock, log, signal, report, store }: Deps, ev
     for (let round = 0; !signal.aborted; round++) {
       await clock.sleep(everyMs, signal);
       if (signal.aborted) return;
-      const [now, atMs, previous] = [report(), clock.monotonicMs(), samples.at(-1)];
+      const now = report();
+      const atMs = clock.monotonicMs();
+      const previous = samples.at(-1);
       const isReceiving = receivesSnapshot(now);
       if (round % COUNT_ROUNDS === 0 || isReceiving || previous?.isReceiving || now.peers.some(receivesSnapshot))
         records = (await store.summary().catch(logAndReturn(log, "the records of the store could not be counted", null)))?.records ?? null;
@@ -142,7 +144,8 @@ function snapshotRate(samples: readonly Sample[]): number | null {
 
 /** The mean rate of change since the value was last NaN. Null without two such samples. */
 function ratePerSecond(samples: readonly Sample[], read: (sample: Sample) => number): number | null {
-  const [first, last] = [samples[samples.findLastIndex((sample) => Number.isNaN(read(sample))) + 1], samples.at(-1)];
+  const first = samples[samples.findLastIndex((sample) => Number.isNaN(read(sample))) + 1];
+  const last = samples.at(-1);
   if (first === undefined || last === undefined || first === last) return null;
   return (1_000 * (read(last) - read(first))) / (last.atMs - first.atMs);
 }

@@ -92,7 +92,8 @@ function smallest<T>(whole: readonly T[], holds: (part: readonly T[]) => boolean
     if (grown && holds(background)) return [];
     if (candidates.length <= 1) return [...candidates];
     const middle = candidates.length >> 1;
-    const [front, back] = [candidates.slice(0, middle), candidates.slice(middle)];
+    const front = candidates.slice(0, middle);
+    const back = candidates.slice(middle);
     const ofBack = explain([...background, ...front], front.length > 0, back);
     const ofFront = explain([...background, ...ofBack], ofBack.length > 0, front);
     return [...ofFront, ...ofBack];

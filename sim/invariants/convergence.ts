@@ -63,7 +63,8 @@ function describe(mirror: Mirror, id: InstanceId): string {
 function differences([first, ...others]: readonly Mirror[]): Unfinished | null {
   if (first === undefined) return { message: "nobody is left", ids: [] };
   for (const other of others) {
-    const [a, b] = [first.progress?.executed ?? [], other.progress?.executed ?? []];
+    const a = first.progress?.executed ?? [];
+    const b = other.progress?.executed ?? [];
     if (!sameFrontier(a, b)) {
       const column = [...a, ...b].find(([replica]) => frontierSlot(a, replica) !== frontierSlot(b, replica))?.[0] as ReplicaId;
       return {

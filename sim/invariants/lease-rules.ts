@@ -49,7 +49,8 @@ export function claim(world: World, trust: Trust, { holder, key, version }: { ho
 export function leaseLeft(members: readonly Mirror[]): string | null {
   for (const { datacenter } of members) {
     for (const name of datacenter.disk.state) {
-      const [ref, attachment] = [parseStateName(name), parseAttachmentName(name)];
+      const ref = parseStateName(name);
+      const attachment = parseAttachmentName(name);
       if (ref?.kind === "lease") return `datacenter ${datacenter.number} still has lease ${ref.id}`;
       if (attachment !== null) return `datacenter ${datacenter.number} still has key ${attachment.key} of a lease`;
     }

@@ -201,7 +201,8 @@ function takeIndex(ledger: Ledger, mirror: Mirror, footprint: Footprint, after: 
 }
 
 function checkUnregistered(ledger: Ledger, mirror: Mirror, record: InstanceRecord): void {
-  const [{ id }, payload] = [record, payloadOf(record)];
+  const { id } = record;
+  const payload = payloadOf(record);
   if (payload === null || covers(mirror.floor, id)) return;
   ledger.world.coverage.count("outage", "Commit deleted by a resync");
   for (const footprint of footprints(payload).keys())

@@ -16,7 +16,8 @@ export function checkVersions(ledger: Ledger, mirror: Mirror, { instance, writes
       ledger.world.coverage.count("tombstone", "purged");
       continue;
     }
-    const [key, { version }] = [write.id, write.record];
+    const key = write.id;
+    const { version } = write.record;
     const top = mirror.versions.get(key) ?? 0;
     if (version <= top)
       broken(ledger, mirror, "I23", `${instanceName(instance)} gives ${JSON.stringify(key)} version ${version} after ${top}`, [instance]);
@@ -49,7 +50,8 @@ export function verifyVersions(world: World, history: readonly Operation[]): voi
         if (highest === null || (ended[next] as Observed).version > highest.version) highest = ended[next] as Observed;
       if (highest === null || observed.version > highest.version) continue;
       if (!observed.isNew && (observed.version === 0 || observed.version === highest.version)) continue;
-      const [a, b] = [highest.operation.number, observed.operation.number];
+      const a = highest.operation.number;
+      const b = observed.operation.number;
       violate(world, "I23", `${key}: #${a} got version ${highest.version}, and #${b}, which began later, ${observed.version}`, []);
     }
   }

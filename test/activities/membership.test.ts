@@ -63,7 +63,8 @@ test("a snapshot transfer does not register new storage for a member that a line
     return replica.changeMembers(change, timeoutMs);
   };
   const { beginLearning } = createActivities({ replica: { ...replica, changeMembers }, log });
-  const [{ peerUrl: url }, incarnation] = [newMember(4), "another"];
+  const { peerUrl: url } = newMember(4);
+  const incarnation = "another";
   cluster.stores.set(url, { clusterId: "", replica: 0, incarnation });
   const request = { id: 4, url, learnId: learnIdOf({ id: 4 as never, incarnation }), sources: [1] };
   await assert.rejects(new MockActivityEnvironment().run(beginLearning, request), /replica 4 has voted/);

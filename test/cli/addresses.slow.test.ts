@@ -13,7 +13,8 @@ import { runCli, spawnCli, startStub } from "./api-stub.ts";
 test("a private certificate: the error names the missing setting, and with it the command works", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-tls-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const [key, cert] = [join(folder, "key.pem"), join(folder, "cert.pem")];
+  const key = join(folder, "key.pem");
+  const cert = join(folder, "cert.pem");
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=epoxy"];
   const files = ["-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", cert];
   execFileSync("openssl", ["req", "-x509", ...kind, ...files], { stdio: "ignore" });

@@ -56,7 +56,8 @@ export async function runCli(
 ): Promise<Ran> {
   // Loaded here, because the client's tests use only the stub.
   const [{ run }, { steadyClient }] = await Promise.all([import("../../cli/run.ts"), import("../support/clients.ts")]);
-  const [out, err] = [Object.assign(new PassThrough(), { isTTY: options.isTerminal === true }), new PassThrough()];
+  const out = Object.assign(new PassThrough(), { isTTY: options.isTerminal === true });
+  const err = new PassThrough();
   const printed = Promise.all([readText(out), readText(err)]);
   const stdin = Readable.from([Buffer.from(options.input ?? "")]);
   const given: Io = { stdin, stdout: out, stderr: err, env: environmentOf(options), createClient: options.createClient ?? steadyClient };

@@ -234,7 +234,8 @@ describe("cluster commands", () => {
 
   test("doctor reports which datacenter cannot reach which, and an unfinished upgrade", async (t) => {
     const own = (id: number, build: string, silent: number) => ({
-      ...{ id, error: null },
+      id,
+      error: null,
       own: { build, peers: [1, 2, 3].map((peer) => ({ id: peer, reachable: peer !== silent })) },
     });
     const overview = { status: 200, body: { datacenters: [own(1, "0.1.0", 3), own(2, "0.2.0", 0)] } };
@@ -354,7 +355,8 @@ describe("cluster commands", () => {
   });
 
   test("an instance exits with 4 if no datacenter is reachable, and with 3 if none knows it", async (t) => {
-    const [nowhere, found] = [await freeUrl(), { url: "" }];
+    const nowhere = await freeUrl();
+    const found = { url: "" };
     let places: readonly string[] = [nowhere];
     const stub = await startStub(({ url: path }) =>
       path === "/v1/cluster"

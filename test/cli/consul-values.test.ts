@@ -11,7 +11,8 @@ import { runCli, startStub } from "./api-stub.ts";
 const session = "11111111-2222-3333-4444-555555555555";
 const flags = 2n ** 64n - 1n;
 const bytesOf = (session: string | null) => encodeConsulValue({ value: Buffer.from("zürich"), flags, lockIndex: 3, session });
-const [locked, released] = [toWire(bytesOf(session)), toWire(bytesOf(null))];
+const locked = toWire(bytesOf(session));
+const released = toWire(bytesOf(null));
 const description = `Consul: flags ${flags}, locked by session ${session}`;
 
 async function served(t) {

@@ -15,7 +15,9 @@ import { eventually, hangTimeoutMs } from "../support/wait.ts";
 
 function credentialsOf(name: string) {
   const ca = createCa(name);
-  const [server, client, token] = [issue(ca, loopback), issue(ca, [], { subject: "jobs", usedBy: ["client"] }), `the-${name}-write-token`];
+  const server = issue(ca, loopback);
+  const client = issue(ca, [], { subject: "jobs", usedBy: ["client"] });
+  const token = `the-${name}-write-token`;
   return {
     server: { EPOXY_API_TLS_CERT: server.cert, EPOXY_API_TLS_KEY: server.key, EPOXY_API_TLS_CA: ca.cert, EPOXY_WRITE_TOKEN_FILE: token },
     client: { EPOXY_CERT_FILE: client.cert, EPOXY_KEY_FILE: client.key, EPOXY_CA_FILE: ca.cert, EPOXY_TOKEN_FILE: token },
@@ -23,8 +25,10 @@ function credentialsOf(name: string) {
 }
 
 test("epoxy lock and epoxy watch outlast a rotation of their token, certificate and CA", async (t) => {
-  const [old, next] = [credentialsOf("old"), credentialsOf("new")];
-  const [volume, files] = [followVolume(t, old.server), secretVolume(t, old.client)];
+  const old = credentialsOf("old");
+  const next = credentialsOf("new");
+  const volume = followVolume(t, old.server);
+  const files = secretVolume(t, old.client);
   const cluster = await formed(t, { datacenters: 1 });
   const { replica, store } = cluster.process(1);
   const app = buildApp(
@@ -55,10 +59,8 @@ test("epoxy lock and epoxy watch outlast a rotation of their token, certificate 
   await eventually("the job runs", hangTimeoutMs, async () => lock.output.includes("began"));
   await untilWatched("config/before");
 
-  const [cas, tokens] = [
-    old.client.EPOXY_CA_FILE + next.client.EPOXY_CA_FILE,
-    `${old.client.EPOXY_TOKEN_FILE}\n${next.client.EPOXY_TOKEN_FILE}`,
-  ];
+  const cas = old.client.EPOXY_CA_FILE + next.client.EPOXY_CA_FILE;
+  const tokens = `${old.client.EPOXY_TOKEN_FILE}\n${next.client.EPOXY_TOKEN_FILE}`;
   assert.deepEqual(await volume.reload({ EPOXY_API_TLS_CA: cas, EPOXY_WRITE_TOKEN_FILE: tokens }), []);
   files.update({ ...next.client, EPOXY_CA_FILE: cas });
   assert.deepEqual(await volume.reload(next.server), []);

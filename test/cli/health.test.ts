@@ -70,7 +70,9 @@ test("/readyz tolerates a full store on request, and no other problem", async (t
 });
 
 test("every given address is probed and explained", async (t) => {
-  const [good, waiting, closed] = [await serve(t), await serve(t, joining), await freeUrl()];
+  const good = await serve(t);
+  const waiting = await serve(t, joining);
+  const closed = await freeUrl();
   const other = await startStub(() => ({ status: 200, body: "<html>" }));
   t.after(() => other.close());
   const { code, stdout } = await runCli(["health"], { env: { EPOXY_API: [good.url, waiting.url, other.url, closed].join(",") } });

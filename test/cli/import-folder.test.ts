@@ -260,7 +260,8 @@ test("applying a diff to the previous value gives the new one", () => {
 });
 
 test("a source is limited to 512 MiB, and only the last entry of a key counts", () => {
-  const [keys, value] = [createKeySet(), "x".repeat(2 ** 20)];
+  const keys = createKeySet();
+  const value = "x".repeat(2 ** 20);
   for (let i = 0; i < 1_000; i++) keys.set(`k${i % 511}`, value);
   assert.throws(() => keys.set("last", value), /more than 512 MiB/);
 });

@@ -23,7 +23,12 @@ export async function importStage(t: TestContext, deps = {}, token?: string) {
   const client = virtualClient(t, { endpoints: [urlOf(2)], token });
   const txns = [];
   return {
-    ...{ cluster, servers, urlOf, client, root, txns },
+    cluster,
+    servers,
+    urlOf,
+    client,
+    root,
+    txns,
     /** In `words`, `./` stands for the temporary folder. */
     run(words: string, { input = "", env = {}, aroundTxn = (send) => send(), aroundList = (list, query) => list(query) } = {}) {
       const createClient = (options) => {

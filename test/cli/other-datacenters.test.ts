@@ -49,7 +49,8 @@ test("no token goes to an address of the members' list: not from the commands, t
   const { places } = await servedCluster(t);
   const liars = await Promise.all([1, 2].map(() => startStub(() => ({ status: 404, body: { error: { code: "notFound", path: "/" } } }))));
   t.after(() => Promise.all(liars.map((liar) => liar.close())));
-  const [queried, { apiUrl }] = [places[1].apiUrl, places[0]];
+  const queried = places[1].apiUrl;
+  const { apiUrl } = places[0];
   // The first has the coordinator, which /v1/cluster queries.
   for (const place of [places[0], places[2]]) Object.assign(place, { apiUrl: liars[0]?.url, peerUrl: liars[1]?.url });
   await Promise.all(["status", "doctor", "instance 1.7"].map((command) => runCli([...command.split(" "), "--api", queried], { env })));

@@ -146,7 +146,8 @@ test("renew replaces only the named certificates, never beyond the CA's expiry",
   await refuses("renew paris oslo", /oslo\/tls.crt does not exist/);
   await refuses("renew clients/../paris", /is not a name/);
   await refuses("renew clients/orders=a", /has no hosts/);
-  const [before, { subjectAltName }] = [snapshot(), certificateOf("paris")];
+  const before = snapshot();
+  const { subjectAltName } = certificateOf("paris");
   await succeeds("renew paris tokyo=moved clients/orders --days 3650");
   const changed = Object.entries(snapshot()).flatMap(([name, content]) => (before[name] === content ? [] : name));
   assert.deepEqual(changed.sort(), ["clients/orders/tls.crt", "paris/tls.crt", "tokyo/tls.crt"]);

@@ -95,7 +95,8 @@ test("epoxy start supervises the server and the worker from startup to shutdown"
   });
 
   await t.test("a killed worker is replaced, and the server keeps running", async () => {
-    const [servers, workers] = [service.pidsOf("server"), service.pidsOf("worker")];
+    const servers = service.pidsOf("server");
+    const workers = service.pidsOf("worker");
     process.kill(workers.at(-1) as number, "SIGKILL");
     await eventually("it is restarted", hangTimeoutMs, () => service.pidsOf("worker").length > workers.length);
     await untilUp();

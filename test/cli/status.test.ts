@@ -286,7 +286,8 @@ test("status and doctor show an absent member's lag, the time left and what fill
   const log = { retainedBytes: 64 * MiB, boundBytes: 256 * MiB, bytesPerSecond: 71_000, secondsLeft: 2_835 };
   const contents = { values: 40 * MiB, tombstones: MiB, log: 66 * MiB, changeStream: 90 * MiB, idempotency: 101 * MiB, overhead: 2 * MiB };
   const run = await serve(t, [using(300, { contents, replication: { lagging, log, records: 9, snapshot: null } }), using(310), down]);
-  const [status, doctor] = [await run("status"), await run("doctor")];
+  const status = await run("status");
+  const doctor = await run("doctor");
   for (const text of [
     "300 MiB of 1 GiB used (estimated: values 40 MiB, tombstones 1 MiB, log 66 MiB, change stream 90 MiB, idempotency records 101 MiB, overhead 2 MiB)",
     "310 MiB of 1 GiB used",

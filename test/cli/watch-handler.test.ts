@@ -27,7 +27,8 @@ async function watch(t: TestContext, events: readonly { event: string; data: unk
     server.closeAllConnections();
     server.close();
   });
-  let [stdout, stderr] = ["", ""];
+  let stdout = "";
+  let stderr = "";
   child.stdout.setEncoding("utf8").on("data", (chunk) => {
     stdout += chunk;
     if (signal !== undefined && stdout.endsWith("ready\n")) child.kill(signal);

@@ -27,7 +27,8 @@ test("the command runs for the state at the start, and then for the next change"
     const args = [launcher, "watch", "--api", apiUrl, ...filter, "--initial", "--", "sh", "-c", HANDLER];
     const child = spawn(process.execPath, args, { env: { ...process.env, EPOXY_TOKEN: "reader" } });
     t.after(() => child.kill("SIGKILL"));
-    let [stdout, stderr] = ["", ""];
+    let stdout = "";
+    let stderr = "";
     child.stdout.on("data", (chunk) => (stdout += chunk));
     child.stderr.on("data", (chunk) => (stderr += chunk));
     const closed = once(child, "close");
@@ -63,7 +64,8 @@ test("changes between the opening of the stream and the read do not take the com
 /** A watch of the key `a` at datacenter 3, which has had its first event and can fail over to datacenter 1. */
 async function watching(t) {
   const { cluster, servers, urlOf } = await virtualDatacenters(t);
-  const [runtime, stop] = [virtualRuntime(t), new AbortController()];
+  const runtime = virtualRuntime(t);
+  const stop = new AbortController();
   const writer = virtualClient(t, { endpoints: [urlOf(2)] });
   const client = virtualClient(t, { endpoints: [urlOf(3), urlOf(1)] });
   await writer.put("a", "first");

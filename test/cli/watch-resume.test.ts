@@ -35,7 +35,8 @@ async function stage(t: TestContext) {
       for (const stream of streams) stream.destroy();
     },
     async watch(...args: string[]) {
-      const [stdout, stderr] = [new PassThrough(), new PassThrough()];
+      const stdout = new PassThrough();
+      const stderr = new PassThrough();
       const io: Io = { stdin: Readable.from([]), stdout, stderr, env: {}, createClient: (given) => virtualClient(t, given) };
       await withIo(io, () => run(["--api", url, "watch", "config/", ...args]));
       return { code: io.exitCode, stdout: String(stdout.read() ?? ""), stderr: String(stderr.read() ?? "") };

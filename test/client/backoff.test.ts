@@ -19,7 +19,8 @@ async function stage(t) {
     propose: (input) => (state.isBackingOff ? Promise.reject(new EpoxyError("notReady", BACKING_OFF)) : replica.propose(input)),
     onBarrier: (listener) => replica.onBarrier((beganMs) => state.isBackingOff || listener(beganMs)),
   };
-  const [first, second] = [await virtualServer(t, { replica: yielding, store }), await virtualServer(t, { replica, store })];
+  const first = await virtualServer(t, { replica: yielding, store });
+  const second = await virtualServer(t, { replica, store });
   const route = (socket) => (state.isBackingOff ? second : first).app.server.emit("connection", socket);
   return { state, first, client: virtualClient(t, { endpoints: [listen(t, new EventEmitter().on("connection", route)).url] }) };
 }

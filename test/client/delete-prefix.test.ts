@@ -21,7 +21,8 @@ async function serve(t: TestContext, isOld = false) {
       if (url.includes("idempotent")) await reply.code(400).send({ error: { code: "badRequest", message: "not known", where: "query" } });
     });
   });
-  const [apps, urls] = [servers.map(({ app }) => app), servers.map(({ url }) => url)];
+  const apps = servers.map(({ app }) => app);
+  const urls = servers.map(({ url }) => url);
   const run = (commands: readonly Command[]) => cluster.replica(3).propose({ commands, idempotencyKey: null, timeoutMs: 30_000 });
   const write = (...keys: string[]) => run(keys.map((key) => set(key, "v")));
   const keys = async () => {

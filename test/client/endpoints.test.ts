@@ -49,7 +49,8 @@ function place(t: TestContext, delayMs: number): Place {
 }
 
 test("an endpoint behind a gateway that blocks the readiness check is retried after a failure", async (t) => {
-  const [first, second] = [place(t, 0), place(t, 0)];
+  const first = place(t, 0);
+  const second = place(t, 0);
   first.isClosed = true;
   const client = virtualClient(t, { endpoints: [first.url, second.url] });
   first.isUp = false;
@@ -63,8 +64,10 @@ test("an endpoint behind a gateway that blocks the readiness check is retried af
 });
 
 test("an endpoint whose gateway is up without a backend is retried with backoff", async (t) => {
-  const [first, second] = [place(t, 0), place(t, 0)];
-  [first.isClosed, first.isUp] = [true, false];
+  const first = place(t, 0);
+  const second = place(t, 0);
+  first.isClosed = true;
+  first.isUp = false;
   const client = virtualClient(t, { endpoints: [first.url, second.url] });
   for (const untilMs = virtualClock.monotonicMs() + 6_000; virtualClock.monotonicMs() < untilMs; await virtualClock.sleep(20))
     await client.get("k");
@@ -80,7 +83,9 @@ test("an invalid first endpoint is not retried on every call", async (t) => {
 });
 
 test("prefers the first endpoint, fails over to the nearest healthy one, and fails back", async (t) => {
-  const [first, far, near] = [place(t, 0), place(t, 150), place(t, 0)];
+  const first = place(t, 0);
+  const far = place(t, 150);
+  const near = place(t, 0);
   const client = virtualClient(t, { endpoints: [first.url, far.url, near.url] });
   await client.get("k");
   // The distances are measured beside the first request.
@@ -116,14 +121,16 @@ test("with every endpoint down, all are tried and the call ends", async (t) => {
 test("an endpoint that hung is used again soon after it recovers, whatever is garbage-collected meanwhile", async (t) => {
   setFlagsFromString("--expose-gc");
   const collectGarbage = runInNewContext("gc") as () => void;
-  const [first, second] = [place(t, 0), place(t, 0)];
+  const first = place(t, 0);
+  const second = place(t, 0);
   const client = virtualClient(t, { endpoints: [first.url, second.url] });
   first.isUp = false;
   await client.get("k");
   first.isSilent = true;
   await until("it is looked at", async () => first.unanswered > 0);
   collectGarbage();
-  [first.isUp, first.isSilent] = [true, false];
+  first.isUp = true;
+  first.isSilent = false;
   await until("the first is used again", async () => {
     const before = first.asked;
     await client.get("k");
@@ -132,7 +139,8 @@ test("an endpoint that hung is used again soon after it recovers, whatever is ga
 });
 
 test("local reads stay at a first endpoint that takes no proposals, also after an outage", async (t) => {
-  const [learner, voter] = [place(t, 0), place(t, 0)];
+  const learner = place(t, 0);
+  const voter = place(t, 0);
   learner.isVoter = false;
   const client = virtualClient(t, { endpoints: [learner.url, voter.url] });
   const chosenEndpoint = async () => {

@@ -40,7 +40,8 @@ test("a lagging datacenter waits for acknowledged writes, and lists them with th
   assert.equal(await brief("k", { read: "local" }), "1=a");
   await assert.rejects(client.history("k"), { code: "noQuorum" });
   cluster.heal();
-  const [here, there] = [await client.history("k"), await other.history("k")];
+  const here = await client.history("k");
+  const there = await other.history("k");
   const facts = ({ versions }) => versions.map(({ cursor, ...rest }) => rest);
   assert.deepEqual(facts(here), facts(there));
   const [deleted, put] = here.versions;

@@ -116,7 +116,8 @@ test("a lock has one holder at a time, and is released when the holder's functio
 test("an owner that restarts moves its key to its new lease", async (t) => {
   const { clientOf } = await served(t);
   const client = clientOf(1);
-  const [old, now] = [await client.lease(), await client.lease()];
+  const old = await client.lease();
+  const now = await client.lease();
   assert.deepEqual(await client.reserve("name", "ada", { lease: old }), { owner: "ada", isMine: true });
   assert.deepEqual(await client.reserve("name", "ada", { lease: now }), { owner: "ada", isMine: true });
   await old.end();
@@ -139,15 +140,20 @@ test("a lease outlives the loss of the datacenter that renews it", async (t) => 
 });
 
 test("a lease counts from when its request was sent, also if the machine was suspended before the response", async (t) => {
-  const [minuteMs, ttlMs] = [60_000, 3_600_000];
+  const minuteMs = 60_000;
+  const ttlMs = 3_600_000;
   const suspendedMs = { grant: 15 * minuteMs, renewal: 10 * minuteMs };
-  let [aheadMs, renewals] = [0, 0];
+  let aheadMs = 0;
+  let renewals = 0;
   const client = await suspendable(
     t,
     () => aheadMs,
     (response) => {
       if (response.includes('"tokenBase"')) aheadMs += suspendedMs.grant;
-      if (response.includes('{"ttlMs"')) [aheadMs, renewals] = [aheadMs + suspendedMs.renewal, renewals + 1];
+      if (response.includes('{"ttlMs"')) {
+        aheadMs = aheadMs + suspendedMs.renewal;
+        renewals = renewals + 1;
+      }
     },
   );
   const first = await client.lease({ ttlMs });
@@ -170,7 +176,8 @@ test("a lease counts from when its request was sent, also if the machine was sus
 
 test("a long lease notifies its holder within minutes of a suspension that has outlasted it", async (t) => {
   const dayMs = 24 * 3_600_000;
-  let [aheadMs, renewals] = [0, 0];
+  let aheadMs = 0;
+  let renewals = 0;
   const client = await suspendable(
     t,
     () => aheadMs,
@@ -188,7 +195,8 @@ test("a long lease notifies its holder within minutes of a suspension that has o
 
 test("a lease that has become invalid stays so, even if a renewal in flight succeeds", async (t) => {
   const ttlMs = 3_600_000;
-  let [aheadMs, wasValid] = [0, null as boolean | null];
+  let aheadMs = 0;
+  let wasValid = null as boolean | null;
   const client = await suspendable(
     t,
     () => aheadMs,

@@ -49,7 +49,8 @@ function observe(client: Client, name: string): unknown[] {
 describe("a holder", () => {
   test("learns why when its key is deleted or replaced, but ignores a write that keeps the lease", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const [team, operator] = [connect([urlOf(1)], { token: teamToken }), at(2)];
+    const team = connect([urlOf(1)], { token: teamToken });
+    const operator = at(2);
     const elect = (name: string) => team.elect(`team/${name}`, "paris", long);
     const leaseOf = async (name: string) => (await operator.get(`team/${name}`))?.lease as string;
     const kept = await elect("kept");
@@ -173,7 +174,8 @@ describe("a waiter", () => {
 
   test("has no place in a queue: a later client may pass it, and it gets the lock afterwards", async (t) => {
     const { at, connect, urlOf } = await stage(t);
-    const [worker, proxy] = [at(1), await startFaultyProxy(t, urlOf(2), virtualNetwork)];
+    const worker = at(1);
+    const proxy = await startFaultyProxy(t, urlOf(2), virtualNetwork);
     const first = await worker.elect("job", "first", long);
     const resumed = new AbortController();
     proxy.beforeResponse = (request) => request.includes("/v1/watch") && virtualClock.sleep(60_000, resumed.signal);
@@ -223,7 +225,8 @@ describe("an observer", () => {
 describe("close", () => {
   test("resigns leaderships, ends waiters, and leaves plain leases to expire", async (t) => {
     const { at } = await stage(t);
-    const [client, other] = [at(1), at(2)];
+    const client = at(1);
+    const other = at(2);
     const leadership = await client.elect("primary", "paris", long);
     await client.put("worker", "paris", { lease: await client.lease(long) });
     await other.elect("taken", "tokyo", long);
@@ -237,7 +240,8 @@ describe("close", () => {
 
   test("releases a lock only after its work has returned, and refuses other calls meanwhile", async (t) => {
     const { at } = await stage(t);
-    const [client, other] = [at(1), at(2)];
+    const client = at(1);
+    const other = at(2);
     let closing: Promise<void> | undefined;
     await client.lock("job", long, async ({ signal }) => {
       closing = client.close();
@@ -265,7 +269,8 @@ describe("a lease", () => {
     const { at, connect, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     const client = connect([proxy.url], { maxAttempts: 2 });
-    const [one, two] = [await client.lease(long), await client.lease(long)];
+    const one = await client.lease(long);
+    const two = await client.lease(long);
     proxy.fault = () => "loseResponse";
     for (const call of [() => client.renewLease(one.id), () => client.endLease(one.id), () => two.end()])
       await assert.rejects(call, { name: "OutcomeUnknown" }, String(call));
@@ -276,7 +281,8 @@ describe("a lease", () => {
     const { at, connect, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     proxy.fault = (request) => (request.endsWith("/renew") ? 403 : "none");
-    const [refused, revoked] = [await connect([proxy.url]).lease({ ttlMs: 9_000 }), await at(1).lease({ ttlMs: 20_000 })];
+    const refused = await connect([proxy.url]).lease({ ttlMs: 9_000 });
+    const revoked = await at(1).lease({ ttlMs: 20_000 });
     await at(2).endLease(revoked.id);
     await until("both are lost", () => refused.signal.aborted && revoked.signal.aborted);
     const { why, cause } = refused.signal.reason;

@@ -316,7 +316,8 @@ test("a copy of a key whose TTL is replaced meanwhile gets the new lease, and no
   await other.put("a/k", "old", { ttlMs });
   const replace = (nth) => nth === 1 && other.put("a/k", "locked", { ttlMs });
   assert.equal((await run({ from: "a/k", to: "b/k", isPrefix: false, isCopy: true }, replace)).done, 1);
-  const [source, copy] = [await other.get("a/k"), await other.get("b/k")];
+  const source = await other.get("a/k");
+  const copy = await other.get("b/k");
   assert.deepEqual([copy.value, copy.lease], ["locked", source.lease]);
 });
 

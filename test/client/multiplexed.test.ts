@@ -187,11 +187,9 @@ test("a cancelled call disturbs no other, and the connection closes when no call
   const client = await connect(t, server.url, { maxAttempts: 1 });
   const abort = new AbortController();
   const first = client.put("first", "v");
-  const [aborted, late, kept] = [
-    client.put("aborted", "v", { signal: abort.signal }),
-    client.put("late", "v", { timeoutMs: 300 }),
-    client.put("kept", "v"),
-  ];
+  const aborted = client.put("aborted", "v", { signal: abort.signal });
+  const late = client.put("late", "v", { timeoutMs: 300 });
+  const kept = client.put("kept", "v");
   const lateEnds = assert.rejects(late, { name: "OutcomeUnknown", code: "timeout" });
   await until("the multiplexed request arrives", () => multiplexedOf(server) > 0);
   abort.abort();

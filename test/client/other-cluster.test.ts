@@ -62,7 +62,8 @@ test("an existing client refuses a restored cluster, and a new client accepts it
 });
 
 test("a client retries its own cluster during a brief outage, and does not fail over to the old one", async (t) => {
-  const [ours, old] = [await serverOf(t, "restored"), await serverOf(t, "old")];
+  const ours = await serverOf(t, "restored");
+  const old = await serverOf(t, "old");
   const client = clientOf(t, [ours.url, old.url]);
   await client.put("k", "1");
   const { propose } = ours.replica;

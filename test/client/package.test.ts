@@ -5,7 +5,8 @@ import { test } from "node:test";
 
 test("the client's package has the version of Epoxy, and is built with the same tools", () => {
   const read = (folder: string) => JSON.parse(readFileSync(new URL(`../../${folder}/package.json`, import.meta.url), "utf8"));
-  const [small, whole] = [read("epoxy-client"), read(".")];
+  const small = read("epoxy-client");
+  const whole = read(".");
   const { version, license, engines } = whole;
   assert.deepEqual({ version, license, engines }, { version: small.version, license: small.license, engines: small.engines });
   const all = { ...whole.dependencies, ...whole.devDependencies };

@@ -100,7 +100,8 @@ test("a cluster upgrades to the format that sends the time while calls are in fl
   assert.ok(!(await idempotencyRecords()).some(namesHour));
   await cluster.replica(2).upgradeFormat({ timeoutMs: 20_000, check: async () => {} });
   await until("all name their hour", async () => {
-    const [before, done] = [new Set(await idempotencyRecords()), state.done];
+    const before = new Set(await idempotencyRecords());
+    const done = state.done;
     await until("more are done", () => state.done > done + 20);
     return (await idempotencyRecords()).filter((name) => !before.has(name)).every(namesHour);
   });

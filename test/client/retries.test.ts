@@ -48,14 +48,16 @@ test("the backoff between rounds has random jitter", async (t) => {
     assert.deepEqual([seen.length, random.mock.callCount()], [4, 3]);
     return virtualClock.monotonicMs() - startMs;
   };
-  const [leastMs, halfMs] = [await durationAt(0), await durationAt(0.5)];
+  const leastMs = await durationAt(0);
+  const halfMs = await durationAt(0.5);
   assert.ok(leastMs < 25, `the lowest draw adds no wait, but the call took ${leastMs} ms`);
   // The backoff doubles from 50 ms.
   assert.ok(Math.abs(halfMs - leastMs - (50 + 100 + 200) / 2) < 5, `${halfMs} ms`);
 });
 
 test("an endpoint that hangs leaves time to try the next", async (t) => {
-  const [hanging, healthy] = [virtualStub(t, () => written), virtualStub(t, () => written)];
+  const hanging = virtualStub(t, () => written);
+  const healthy = virtualStub(t, () => written);
   hanging.isPaused = true;
   const client = virtualClient(t, { endpoints: [hanging.url, healthy.url], timeoutMs: 6_000 });
   assert.equal((await client.put("k", "v")).instance, "1.7");

@@ -69,7 +69,8 @@ describe("a semaphore", () => {
 
   test("notifies a holder whose slot or marker is deleted, and deletes the keys of its lease on release", async (t) => {
     const { client } = await stage(t);
-    const [a, b] = [await hold(client, "job", { limit: 2 }), await hold(client, "job", { limit: 2 })];
+    const a = await hold(client, "job", { limit: 2 });
+    const b = await hold(client, "job", { limit: 2 });
     await client.put("address", "paris", { lease: b.lease });
     await client.delete(`job/.lock/slot/00${a.slot}`);
     await until("the first holder is notified", () => !a.isValid());
@@ -87,7 +88,9 @@ describe("ordered waiters", () => {
       const { client, connect, urlOf } = await stage(t);
       const holders = await Promise.all(Array.from({ length: limit }, () => hold(client, "job", { limit })));
       const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
-      const [closing, dying, abort] = [connect([urlOf(3)]), connect([proxy.url]), new AbortController()];
+      const closing = connect([urlOf(3)]);
+      const dying = connect([proxy.url]);
+      const abort = new AbortController();
       const plan: [string, Client, LockOptions][] = [
         ["a", connect([urlOf(3)]), {}],
         ["aborted", client, { signal: abort.signal }],
@@ -195,7 +198,8 @@ describe("ordered waiters", () => {
     const { client, connect, urlOf } = await stage(t);
     const proxy = await startFaultyProxy(t, urlOf(1), virtualNetwork);
     const holder = await hold(client, "job");
-    const [own, count] = [connect([proxy.url]), 40];
+    const own = connect([proxy.url]);
+    const count = 40;
     const calls = Array.from({ length: count }, () => own.lock("job", { ...ordered, ttlMs: 3_600_000 }, () => {}));
     await until("all wait", () => proxy.seen.filter((request) => request.includes("/v1/watch")).length >= count);
     await virtualClock.sleep(3_000);

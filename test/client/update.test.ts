@@ -89,7 +89,8 @@ test("update fails on maxAttempts, a timeout, an abort, or an error of its funct
 test("the key keeps its lease, also one that it got during the update, and can be given another", async (t) => {
   const { urlOf } = await virtualDatacenters(t);
   const client = virtualClient(t, { endpoints: [urlOf(1)] });
-  const [first, second] = [await client.lease({ ttlMs: 600_000 }), await client.lease({ ttlMs: 600_000 })];
+  const first = await client.lease({ ttlMs: 600_000 });
+  const second = await client.lease({ ttlMs: 600_000 });
   const leaseOfKey = async () => (await client.get("worker"))?.lease;
   await client.put("worker", "0", { lease: first });
   assert.deepEqual(await client.update("worker", plusOne), { key: "worker", value: "1", version: 2, lease: first.id });

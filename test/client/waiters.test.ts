@@ -45,7 +45,8 @@ async function contend(t: TestContext, { calls, clients = 1, ...options }: LockO
 describe("unordered waiters", () => {
   for (const options of [{}, { limit: 2 }])
     test(`of one client cost a constant number of requests each, with the options ${JSON.stringify(options)}`, async (t) => {
-      const [few, many] = [await contend(t, { ...options, calls: 6 }), await contend(t, { ...options, calls: 24 })];
+      const few = await contend(t, { ...options, calls: 6 });
+      const many = await contend(t, { ...options, calls: 24 });
       assert.ok(many.requestsPerCall < 1.5 * few.requestsPerCall, JSON.stringify({ few, many }));
     });
 
@@ -73,7 +74,8 @@ describe("unordered waiters", () => {
     test(`keep their own deadline, signal and onRetry, and pass the turn on, with the options ${JSON.stringify(options)}`, async (t) => {
       const { client, connect } = await stage(t);
       const holder = await hold(connect(), "job");
-      const [first, third] = [new AbortController(), new AbortController()];
+      const first = new AbortController();
+      const third = new AbortController();
       const given = [{ signal: first.signal }, { waitMs: 3_000 }, { signal: third.signal }, { onRetry: rethrow }, {}];
       const ended: string[] = [];
       for (const [i, each] of given.entries()) {

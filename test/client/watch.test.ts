@@ -101,7 +101,8 @@ test("a progress event's age includes the time that it was buffered", async (t) 
 });
 
 test("the age of a stream is an upper bound over a slow network and with a drifting clock, and stays near the true age", async (t) => {
-  const [oneWayMs, serverRate] = [400, 1.019];
+  const oneWayMs = 400;
+  const serverRate = 1.019;
   let nowMs = 0;
   async function* events(): AsyncGenerator<Uint8Array> {
     const openedMs = nowMs + oneWayMs;

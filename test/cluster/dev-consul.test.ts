@@ -13,7 +13,8 @@ import { runDev, temporaryFolder } from "../support/dev-process.ts";
 import { until } from "../support/wait.ts";
 
 test("each datacenter has a gateway, which is added, stopped and restarted with it, and fails over", async (t) => {
-  const [port, data] = [await freeBase(), temporaryFolder(t)];
+  const port = await freeBase();
+  const data = temporaryFolder(t);
   const ofAnotherCluster = { EPOXY_TOKEN_FILE: join(data, "absent"), EPOXY_CERT_FILE: join(data, "absent") };
   const dev = runDev(t, port, ["--consul", "--datacenters", "2", "--tls", "--wan", "CA,OR", "--data", data, "--json"], ofAnotherCluster);
   await dev.untilPrinted(/\n/);

@@ -9,7 +9,9 @@ import { freeBase } from "../support/cluster.ts";
 import { runDev, temporaryFolder } from "../support/dev-process.ts";
 
 test("a cluster keeps the programs that can read its files, and its keys outlive Temporal's database", async (t) => {
-  const [data, bin, port] = [temporaryFolder(t), temporaryFolder(t), await freeBase()];
+  const data = temporaryFolder(t);
+  const bin = temporaryFolder(t);
+  const port = await freeBase();
   const api = apiAt(`http://127.0.0.1:${port + 10}`);
   async function whileUp(env: NodeJS.ProcessEnv, work: () => Promise<void>): Promise<string> {
     const dev = runDev(t, port, ["--datacenters", "1", "--data", data, "--json"], env);

@@ -35,7 +35,8 @@ test("the comparison measures each ratio of the summary, draws the charts, and l
   mkdirSync(cacheFolder(), { recursive: true });
   const folder = mkdtempSync(join(cacheFolder(), "tmp-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const [out, port] = [join(folder, "results.json"), await freeBase()];
+  const out = join(folder, "results.json");
+  const port = await freeBase();
   const tiny = ["--parts=machine,three,loss", "--pairs=1", "--seconds=0.1", "--warmup-writes=100", "--warmup-single=10"];
   const { code, output } = await runNode(["bench/etcd.ts", ...tiny, `--out=${out}`, `--port=${port}`], { TMPDIR: folder });
   assert.equal(code, 0, output);

@@ -24,7 +24,8 @@ test("a cluster whose addresses have all changed names them, and comes back with
   process.setMaxListeners(0);
   const addresses = (await freePorts(12)).map((port) => `127.0.0.1:${port}`);
   // Each has three addresses for clients, and then three for peers.
-  const [old, moved] = [addresses.slice(0, 6), addresses.slice(6)];
+  const old = addresses.slice(0, 6);
+  const moved = addresses.slice(6);
   const peerUrlOf = (at, name) => `http://${at[3 + NAMES.indexOf(name)]}`;
 
   async function whileRunning(at, roles, body): Promise<void> {

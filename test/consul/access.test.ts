@@ -52,7 +52,8 @@ test("CONSUL 1a: a path that is not normalized reads only names within the token
 
 test("CONSUL 14: a token can neither see, use nor end the sessions of another prefix", async (t) => {
   const { a, b, reader } = await withTokens(t);
-  const [ofA, ofB] = [await a.session(), await b.session()];
+  const ofA = await a.session();
+  const ofB = await b.session();
   await a.put(`ä/lock?acquire=${ofA}`);
   const ids = async (caller, path) => (await caller.send("GET", `/v1/session/${path}`)).json.map(({ ID }) => ID);
   assert.deepEqual(await Promise.all([a, b, reader].map((caller) => ids(caller, "list"))), [[ofA], [ofB], [ofA, ofB].sort()]);
@@ -74,7 +75,8 @@ test("CONSUL 14: a revoked token stops working within 5 s, also in a blocked que
 
 test("a cluster without tokens is served neither to web pages nor to other machines", async (t) => {
   const { gatewayAt } = await consulCluster(t, {}, "any");
-  const [local, exposed] = [await gatewayAt(1), await gatewayAt(1, { anonymous: "nobody" })];
+  const local = await gatewayAt(1);
+  const exposed = await gatewayAt(1, { anonymous: "nobody" });
   for (const caller of [local.withHeaders({ host: "example.com" }), local.withHeaders({ "sec-fetch-site": "cross-site" }), exposed])
     assert.equal((await caller.send("PUT", "/v1/kv/k?token=any")).status, 403);
 });

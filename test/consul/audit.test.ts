@@ -12,7 +12,8 @@ const tokens = [
 
 async function audited(t) {
   const { gatewayAt, cluster } = await consulCluster(t, { tokens }, "secret-gateway");
-  const [routes, audit] = [recordRoutes(t), recordAudit()];
+  const routes = recordRoutes(t);
+  const audit = recordAudit();
   const gateway = await gatewayAt(1, { auditLog: audit.auditLog });
   return { ...audit, cluster, routes, gateway, caller: gateway.withHeaders({ "x-consul-token": "secret-app" }) };
 }

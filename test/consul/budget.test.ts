@@ -7,7 +7,8 @@ import { BUFFERED_BYTES_MAX } from "../../consul/rules/limits.ts";
 
 test("shared data counts once until its last holder releases it, and small reads always fit", () => {
   const reserve = createBudget();
-  const [holders, body] = [[reserve(), reserve()], {}];
+  const holders = [reserve(), reserve()];
+  const body = {};
   for (const holder of holders) holder.add(body, BUFFERED_BYTES_MAX);
   reserve().add({}, 1_000);
   for (const holder of holders) {

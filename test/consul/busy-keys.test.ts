@@ -5,7 +5,8 @@ import { consulCluster, op, sleep } from "./virtual-gateways.ts";
 
 async function twoRegions(t, options = {}) {
   const all = await consulCluster(t, {}, null, options);
-  const [near, far] = [await all.gatewayAt(1), await all.gatewayAt(3)];
+  const near = await all.gatewayAt(1);
+  const far = await all.gatewayAt(3);
   await far.put("hot", "initial");
   await near.get("hot");
   return { ...all, near, far, session: await near.session({ TTL: "1h" }) };

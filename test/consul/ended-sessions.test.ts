@@ -9,7 +9,8 @@ import { consulCluster, nowMs, op, restoredGateway, sleep } from "./virtual-gate
 /** Lets the holder of `app/k` expire, and holds the reaper's transaction until `resumeReaper` is called. */
 async function expireHolder(t, settings) {
   const gateway = await (await consulCluster(t)).gatewayAt(1);
-  const [holder, successor] = [await gateway.session(settings), await gateway.session({ TTL: "1h" })];
+  const holder = await gateway.session(settings);
+  const successor = await gateway.session({ TTL: "1h" });
   await gateway.put(`app/k?acquire=${holder}`, "held");
   const { index } = await gateway.get("app/k");
   let resume = null;

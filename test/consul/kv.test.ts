@@ -50,7 +50,8 @@ test("CONSUL 3: no result rests on a stale read", async (t) => {
 
 test("CONSUL 3b: concurrent writers abort each other only once, and keep a concurrent lock", async (t) => {
   const { gatewayAt } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2);
   await one.put("k");
   const rivals = [() => two.put("k", "a"), () => two.remove("k")];
   for (const order of [rivals, rivals.toReversed()]) {

@@ -34,7 +34,8 @@ test("a list takes one round trip, and when repeated reads neither tombstones no
   observeReads(cluster, (count) => (records += count));
   cluster.intercept(() => ROUND_TRIP_MS);
   const assertCost = async (path, length, recordsMax) => {
-    const [startMs, before] = [nowMs(), records];
+    const startMs = nowMs();
+    const before = records;
     assert.equal((await gateway.send("GET", `/v1/${path}`)).json.length, length, path);
     assert.equal(Math.floor((nowMs() - startMs) / ROUND_TRIP_MS), 1, path);
     assert.ok(length <= records - before && records - before <= recordsMax, `${path} read ${records - before} records`);
@@ -51,7 +52,8 @@ test("a first list succeeds although its scan outlasts the timeout of a request"
   const { cluster, gatewayAt, native } = await consulCluster(t);
   await fill(native, "jobs/", 1_000, DELETE);
   await native.put("jobs/last", "");
-  const [slow, usual] = [await gatewayAt(1), await gatewayAt(2)];
+  const slow = await gatewayAt(1);
+  const usual = await gatewayAt(2);
   observeReads(cluster, (count) => sleep(10 * count));
   const startMs = nowMs();
   const { json, index } = await slow.get("jobs/?keys");
@@ -61,7 +63,8 @@ test("a first list succeeds although its scan outlasts the timeout of a request"
 
 test("an older server gives the same lists and indexes, at any page size", async (t) => {
   const { cluster, gatewayAt, native } = await consulCluster(t);
-  const [current, older] = [await gatewayAt(1), await gatewayAt(2)];
+  const current = await gatewayAt(1);
+  const older = await gatewayAt(2);
   hideCollectRoute(older);
   await fill(native, "é/gone/", 200, DELETE);
   for (const prefix of ["-", ".consul/other/", ".d/", "é/a/", "é/b/c/"]) await fill(native, prefix, 11, SET);
@@ -72,7 +75,8 @@ test("an older server gives the same lists and indexes, at any page size", async
   for (const pageBytesMax of [cluster.limits.pageBytesMax, 40]) {
     cluster.limits.pageBytesMax = pageBytesMax;
     for (const path of ["?recurse", "?keys&separator=/", "?keys&separator=.", "%C3%A9/?keys&separator=/c&stale"]) {
-      const [actual, expected] = [await older.get(path), await current.get(path)];
+      const actual = await older.get(path);
+      const expected = await current.get(path);
       assert.equal(expected.status, 200);
       for (const field of ["status", "index", "bytes"]) assert.deepEqual(actual[field], expected[field], `${field} of ${path}`);
     }

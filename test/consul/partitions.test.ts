@@ -64,7 +64,8 @@ test("CONSUL 10b: stale reads and transactions are served throughout a partition
   // A refused write makes the client fail over before the watch is stale.
   const write = sleep(2_100).then(() => gateway.send("PUT", "/v1/kv/other"));
   const readAll = async (token) => {
-    const [caller, startMs] = [gateway.withHeaders({ "x-consul-token": token }), nowMs()];
+    const caller = gateway.withHeaders({ "x-consul-token": token });
+    const startMs = nowMs();
     const reads = ["kv/app/k?stale", "kv/app/?recurse&stale", "session/list?stale"].map((path) => caller.send("GET", `/v1/${path}`));
     const responses = await Promise.all([...reads, caller.send("PUT", "/v1/txn?stale", [op("get", "app/k")])]);
     const summaries = responses.map(({ status, headers }) => `${status} ${headers["x-consul-knownleader"]}`);
@@ -176,7 +177,8 @@ test("CONSUL 3d and 7: stale transactions and prefix reads are atomic behind a l
   routeToLagging(/reads/);
   assert.deepEqual(valuesOf(await read()), ["old", "old", "old"]);
 
-  let [inFlight, peak] = [0, 0];
+  let inFlight = 0;
+  let peak = 0;
   gateway.beforeEach((text) => {
     if (!/reads.*"local"/.test(text)) return false;
     peak = Math.max(peak, ++inFlight);

@@ -26,7 +26,8 @@ test("other machines are served only with both a token and TLS", async (t) => {
 
 test("the gateway serves mutual TLS, reloads its certificate, and responds to blocked queries when it stops", async (t) => {
   const { places } = await servedCluster(t);
-  const [first, second] = [createCa("first"), createCa("second")];
+  const first = createCa("first");
+  const second = createCa("second");
   const filesOf = ({ cert, key }) => ({ "tls-cert": cert, "tls-key": key, "tls-ca": first.cert, "token-file": adminToken });
   const own = issue(first, loopback);
   const { folder, write } = configFolder(t, {}, filesOf(own));

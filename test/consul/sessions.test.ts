@@ -42,7 +42,8 @@ test("CONSUL 11: a session of 24 hours has a lease of 48, and a longer one is re
 
 test("CONSUL 12: destroy releases or deletes the keys before it responds, even those just acquired elsewhere", async (t) => {
   const { gatewayAt } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2);
   for (const Behavior of ["release", "delete"]) {
     const session = await one.session({ Behavior, TTL: "", Checks: [] });
     two.before(/proposals/, () => one.put(`${Behavior}?acquire=${session}`, "v"));
@@ -56,7 +57,8 @@ test("CONSUL 12: destroy releases or deletes the keys before it responds, even t
 
 test("CONSUL 3: an acquire that was paused until its session ended takes no lock", async (t) => {
   const { gatewayAt } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2);
   const session = await one.session();
   one.before(/proposals/, () => two.destroy(session));
   assert.match((await one.send("PUT", `/v1/kv/lock?acquire=${session}`)).text, /^invalid session/);
@@ -97,7 +99,8 @@ test("CONSUL 13: the lock-delay counts from a release that was slow to commit", 
 test("CONSUL 4: a native write does not free a lock, and a native copy holds none", async (t) => {
   const { gatewayAt, native } = await consulCluster(t);
   const gateway = await gatewayAt(1);
-  const [holder, other] = [await gateway.session(), await gateway.session()];
+  const holder = await gateway.session();
+  const other = await gateway.session();
   await gateway.put(`lock?acquire=${holder}`);
   await native.put("copy", (await native.get("lock")).value);
   await native.put("lock", "overwritten");
@@ -127,7 +130,8 @@ test("CONSUL 11: a native lease appears as a lock, which no Consul client can ta
 
 test("the sessions of the whole cluster are limited, and listed by node", async (t) => {
   const { gatewayAt, native } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2, { capacity: { blockedQueries: 1, sessions: 2 } })];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2, { capacity: { blockedQueries: 1, sessions: 2 } });
   await native.put(".consul/locks/malformed", "{");
   const [first] = [await one.session({ Node: "a" }), await one.session()];
   await sleep(500);

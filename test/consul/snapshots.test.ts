@@ -25,7 +25,8 @@ for (const [mode, secondPage] of [
 for (const prefix of ["", "job", "jobs", "jobs/"]) {
   test(`CONSUL 8: the fence of "${prefix}" is ordered after a write that its datacenter missed`, async (t) => {
     const { cluster, gatewayAt } = await consulCluster(t);
-    const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+    const one = await gatewayAt(1);
+    const two = await gatewayAt(2);
     await sleep(1_000);
     one.before(/linearizable.*summary/, () => two.put("jobs/a"));
     one.before(FENCE_WRITE, async () => {
@@ -39,7 +40,8 @@ for (const prefix of ["", "job", "jobs", "jobs/"]) {
 
 test("CONSUL 8: a busy list does not wait for a stuck write of another tool", async (t) => {
   const { cluster, gatewayAt } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2);
   // A hedge must not finish the write either.
   cluster.intercept(({ from, request: { kind } }) =>
     (from === 2 && kind === "preAccept") || kind === "recover" ? "replyLost" : "deliver",
@@ -68,7 +70,8 @@ test("CONSUL 8: a busy list and writes fail over from a partitioned datacenter",
 
 test("CONSUL 6: the index of a prefix grows with each write and delete, equally in all datacenters", async (t) => {
   const { gatewayAt } = await consulCluster(t);
-  const [one, two] = [await gatewayAt(1), await gatewayAt(2)];
+  const one = await gatewayAt(1);
+  const two = await gatewayAt(2);
   let last = (await one.get("p/?recurse")).index;
   for (const operation of [op("set", "p/a"), op("set", "p/b"), op("delete", "p/a"), op("delete", "p/b")]) {
     await one.txn(operation);
@@ -139,7 +142,8 @@ test("CONSUL 8: the index of a busy list lies between those before and after it"
   const before = await gateway.get("jobs/?keys");
   gateway.before(/linearizable.*summary/, () => gateway.remove("jobs/a"));
   gateway.before(FENCE_WRITE, () => gateway.remove("jobs/b"));
-  const [busy, after] = [await gateway.get("jobs/?keys"), await gateway.get("jobs/?keys")];
+  const busy = await gateway.get("jobs/?keys");
+  const after = await gateway.get("jobs/?keys");
   assert.equal(busy.status, 404);
   assert.ok(before.index < busy.index && busy.index <= after.index);
 });

@@ -67,7 +67,8 @@ test("the backup schedules", { skip: process.platform !== "linux" && "they need 
   });
 
   await t.test("Compose: a backup is due after a day and makes it healthy, and a restart takes no extra one", async () => {
-    const [stamp, yesterday] = [join(folder, "default", ".succeeded"), new Date(Date.now() - 86_400_000)];
+    const stamp = join(folder, "default", ".succeeded");
+    const yesterday = new Date(Date.now() - 86_400_000);
     writeFileSync(stamp, "");
     utimesSync(stamp, yesterday, yesterday);
     await scheduleUntil(/next backup/);

@@ -30,7 +30,9 @@ export async function assertGatewayServes(t: TestContext, deployed: Deployed): P
   const out = join(temporaryFolder(t), "secrets");
   assert.equal((await runCli(["secrets", "generate", "--out", out, "paris=127.0.0.1"])).code, 0);
   const read = (name: string) => readFileSync(join(out, "paris", name), "utf8").trim();
-  const [ca, cert, key] = [read("ca.crt"), read("tls.crt"), read("tls.key")];
+  const ca = read("ca.crt");
+  const cert = read("tls.crt");
+  const key = read("tls.key");
   const tokens = (["write", "read"] as const).map((scope) => ({ scope, token: new Secret(read(`${scope}-token`)) }));
   const { places } = await servedCluster(t, { tokens }, undefined, live({ cert, key: new Secret(key), ca: deployed.isMutual ? ca : null }));
   const port = await freePort();

@@ -33,7 +33,10 @@ export function explore(
   world.normalise(start);
   states.add(start, -1);
   const current = new Int32Array(world.width);
-  let [transitions, depth, levelEnd, head] = [0, 0, 1, 0];
+  let transitions = 0;
+  let depth = 0;
+  let levelEnd = 1;
+  let head = 0;
   const report = (violation: Report["violation"], exhausted: boolean): Report => ({
     bound,
     states: states.count(),
@@ -120,7 +123,8 @@ function stateTable(width: number): StateTable {
   };
   const grow = (): void => {
     capacity *= 2;
-    const [oldData, oldParents] = [data, parents];
+    const oldData = data;
+    const oldParents = parents;
     data = new Int32Array(capacity * width);
     data.set(oldData);
     parents = new Int32Array(capacity);

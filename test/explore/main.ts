@@ -13,7 +13,8 @@ const progressEveryMs = 10_000;
 const secondsMax = Number(process.argv[2] ?? 60);
 const wanted = process.argv[3] ?? "";
 
-let [looked, exhausted] = [0, 0];
+let looked = 0;
+let exhausted = 0;
 for (const { bound, isSmall, isMedium } of bounds.filter((each) => each.bound.name.includes(wanted))) {
   let lastMs = performance.now();
   const hasTimeLimit = process.argv[2] !== undefined || !(isSmall || isMedium);

@@ -22,7 +22,8 @@ export function walk(bound: Bound, { seed, walksMax, secondsMax }: { seed: numbe
   const world = makeWorld(makeSetup(bound));
   const rng = createRandom(seed);
   const ends = { values: 0, nops: 0 };
-  let [walks, steps] = [0, 0];
+  let walks = 0;
+  let steps = 0;
   const done = (violation: Walks["violation"]): Walks => ({
     bound,
     walks,

@@ -165,7 +165,8 @@ function makeSteps(setup: Setup, { locals, facts, oks, rounds, networks }: Table
   };
   return (network: number, local: number): Described[] => {
     const parts = networks.valueOf(network);
-    const [storage, known] = [locals.valueOf(local), facts.valueOf(parts.facts)];
+    const storage = locals.valueOf(local);
+    const known = facts.valueOf(parts.facts);
     const own = remembered(byOwner, [parts.facts, parts.oks, local], () => ownerOutcomes(setup, known, oks.valueOf(parts.oks), storage));
     const found: Described[] = own.map((step) => {
       const list = step.round === null ? parts.rounds : put(parts.rounds, rounds.idOf(step.round));
@@ -199,7 +200,8 @@ function makeAsleep(setup: Setup, { locals, oks, networks }: Tables) {
     if (known !== undefined) return known;
     const view = viewOf(setup, locals.valueOf(local));
     const submitted = view.get("instance", instanceName(instance.id))?.initPayload != null;
-    const [fast, slow] = [fastCommit(view, { id: instance.id }, limits), selfAccept(view, { id: instance.id, deps: NO_DEPS })];
+    const fast = fastCommit(view, { id: instance.id }, limits);
+    const slow = selfAccept(view, { id: instance.id, deps: NO_DEPS });
     const result = submitted && fast.reply.kind === "lost" && slow.reply.kind === "lost";
     done[instance.index]?.set(local, result);
     return result;

@@ -14,7 +14,8 @@ type Fault = { readonly name: (typeof PARTIAL_FAULTS)[number]; readonly datacent
 export function injectPartial(controls: Controls, rng: Rng, { name, datacenter, datacenters }: Fault): Promise<void> {
   const ms = rng.between(500, 4_000);
   const peers = datacenters.filter((each) => each !== datacenter);
-  const [outbound, inbound] = [(peer: number): Link => [datacenter, peer], (peer: number): Link => [peer, datacenter]];
+  const outbound = (peer: number): Link => [datacenter, peer];
+  const inbound = (peer: number): Link => [peer, datacenter];
   switch (name) {
     case "cut link": {
       const peer = rng.pick(peers);

@@ -40,7 +40,8 @@ function nextProposals(proxies: readonly FaultyProxy[], count: number): Promise<
 
 async function runGuide(t: TestContext, { page, language, command }: (typeof GUIDES)[number]): Promise<void> {
   const urls = await restoredCluster(t);
-  const [first, second] = [await startFaultyProxy(t, urls[0]), await startFaultyProxy(t, urls[1])];
+  const first = await startFaultyProxy(t, urls[0]);
+  const second = await startFaultyProxy(t, urls[1]);
   const textIn = (wanted: string) =>
     blocksOf(page)
       .flatMap((block) => (block.language === wanted ? block.text : []))

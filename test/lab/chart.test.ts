@@ -9,8 +9,14 @@ const line = { p50: 60, p90: 70, p99: 120, p999: 130 };
 function report(protocol: string): LabReport {
   const of = (region: string) => ({ region, operations: 1, commit: line, write: line, read: null });
   return {
-    ...{ protocol, regions: [of("CA"), of("VA")], all: of("all"), fastShare: 1, chain: { mean: 1, p99: 1, max: 1 } },
-    ...{ messagesPerCommand: 1, bytesPerCommand: 1, unanswered: 0 },
+    protocol,
+    regions: [of("CA"), of("VA")],
+    all: of("all"),
+    fastShare: 1,
+    chain: { mean: 1, p99: 1, max: 1 },
+    messagesPerCommand: 1,
+    bytesPerCommand: 1,
+    unanswered: 0,
   };
 }
 

@@ -65,7 +65,16 @@ test("a linearizable read of the shipped protocol takes the round trip to a majo
 
 describe("the safety check", () => {
   const operation = (startMs: number, endMs: number, version: number, isRead: boolean): Operation => ({
-    ...{ number: startMs, datacenter: 0, key: "k", isRead, startMs, commitMs: endMs, endMs, version, path: "fast", chain: 1 },
+    number: startMs,
+    datacenter: 0,
+    key: "k",
+    isRead,
+    startMs,
+    commitMs: endMs,
+    endMs,
+    version,
+    path: "fast",
+    chain: 1,
   });
   test("detects two write orders of one key", () => {
     assert.equal(checkOrders([new Map([["k", [1, 2]]]), new Map([["k", [2, 1]]])]).length, 1);

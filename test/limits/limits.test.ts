@@ -203,7 +203,8 @@ test("import, export, backup and restore of the largest keys and values", async 
     key: keyOf("imported", i),
     value,
   }));
-  const [lines, backup] = [join(cluster.folder, "keys.jsonl"), join(cluster.folder, "keys.backup")];
+  const lines = join(cluster.folder, "keys.jsonl");
+  const backup = join(cluster.folder, "keys.backup");
   await writeFile(lines, entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
   await epoxy("import", lines);
   await settle();

@@ -10,7 +10,8 @@ describe("a mutant is caught, and the same tests pass without it", { concurrency
     test(name, async () => {
       const chosen = mutants.find((each) => each.name === name) as Mutant;
       const options = { tests: chosen.tests, seedsSeconds: 0 };
-      const [planted, clean] = [await hunt(chosen, options), await hunt(null, options)];
+      const planted = await hunt(chosen, options);
+      const clean = await hunt(null, options);
       assert.notEqual(planted.test, null);
       assert.equal(clean.test, null);
     });

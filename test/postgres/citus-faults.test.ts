@@ -111,7 +111,10 @@ describe("Citus: a node that lost commits", { skip: noCitus }, () => {
       // Without cached connections, no request fails merely because the node has restarted.
       const { url, schema } = newReplica(cluster.url, { options: "-c citus.max_cached_conns_per_worker=0" });
       const open = () => openStore(t, url, { resendMs: 0 });
-      const [writer, reader, absentReader, lister] = [await open(), await open(), await open(), await open()];
+      const writer = await open();
+      const reader = await open();
+      const absentReader = await open();
+      const lister = await open();
       const manyReader = await open();
       const [old, added] = await keysOn(cluster, schema, node);
       await writer.transact(increment(old));
@@ -176,8 +179,10 @@ describe("Citus: the checks cover the data nodes", { skip: noCitus }, () => {
 
   test("a promoted data node is accepted only with a failover setting, or by accept-timeline", async (t) => {
     const { url, dataNodes, settings, proxyOf } = await setUp(t);
-    const [unset, storage] = [newReplica(url).url, newReplica(url, { failover: "storage" }).url];
-    const [refusing, trusting] = [await openStore(t, unset), await openStore(t, storage)];
+    const unset = newReplica(url).url;
+    const storage = newReplica(url, { failover: "storage" }).url;
+    const refusing = await openStore(t, unset);
+    const trusting = await openStore(t, storage);
     const standby = await stopAfter(t, startStandby(dataNodes[0], settings));
     for (const store of [refusing, trusting]) await writeAll(store, 1);
     await standby.catchUp();

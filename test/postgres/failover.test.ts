@@ -64,7 +64,10 @@ async function synchronousFailover(t: Test, startAddress: StartAddress): Promise
     const states: boolean[] = [];
     return { states, store: await openStore(t, url, { onStateChange: (isReachable) => states.push(isReachable) }) };
   };
-  const [busy, alsoBusy, reader, writer] = [await open(), await open(), await open(), await open()];
+  const busy = await open();
+  const alsoBusy = await open();
+  const reader = await open();
+  const writer = await open();
   // With the key in its cache, this process's first request after the failover is a commit.
   await retried(() => writer.store.transact(increment("n")));
   const load = startLoad(t, [busy.store, alsoBusy.store]);
@@ -93,9 +96,11 @@ async function synchronousFailover(t: Test, startAddress: StartAddress): Promise
 /** The standby has every commit, so only the timeline shows the promotion. */
 async function asynchronousFailover(t: Test, startAddress: StartAddress): Promise<void> {
   const { standby, address, failOver } = await setUp(t, startAddress);
-  const [unset, storage] = [newReplica(address.url).url, newReplica(address.url, { failover: "storage" }).url];
+  const unset = newReplica(address.url).url;
+  const storage = newReplica(address.url, { failover: "storage" }).url;
   // A commit that finds its connection dead ends in doubt, because no session follows.
-  const [writer, reader] = [await openStore(t, unset, { resendMs: 0 }), await openStore(t, unset)];
+  const writer = await openStore(t, unset, { resendMs: 0 });
+  const reader = await openStore(t, unset);
   const trusting = await openStore(t, storage);
   for (const store of [writer, trusting]) await store.transact(increment("n"));
   await standby.catchUp();

@@ -45,8 +45,10 @@ const noticed = (store: DatabaseStore) => until("the process notices the loss", 
 
 test("restored files are refused by a process that wrote or read what they lack, and then by every process", async (t) => {
   const server = await stopAfter(t, startPostgres());
-  const [written, read] = [newReplica(server.url).url, newReplica(server.url).url];
-  const [writer, reader] = [await openStore(t, written), await openStore(t, read)];
+  const written = newReplica(server.url).url;
+  const read = newReplica(server.url).url;
+  const writer = await openStore(t, written);
+  const reader = await openStore(t, read);
   const restore = await snapshotFiles(server);
   await retried(() => writer.transact(increment("n")));
   const gone = await openStore(t, read);
@@ -67,8 +69,10 @@ for (const [name, keepState] of Object.entries({ "restored files lack": restored
     const server = await stopAfter(t, startPostgres());
     const { url, schema } = newReplica(server.url, { failover: "storage" });
     const startProxy = () => stopAfter(t, startPostgresProxy(server.port));
-    const [knowingProxy, unawareProxy] = [await startProxy(), await startProxy()];
-    const [knowing, unaware] = [await openStore(t, knowingProxy.through(url)), await openStore(t, unawareProxy.through(url))];
+    const knowingProxy = await startProxy();
+    const unawareProxy = await startProxy();
+    const knowing = await openStore(t, knowingProxy.through(url));
+    const unaware = await openStore(t, unawareProxy.through(url));
     await knowing.transact(increment("n"));
     const loseCommits = await keepState(t, server);
     await retried(() => unaware.transact((tx) => tx.get("value", "m")));
@@ -99,7 +103,8 @@ test("a transaction that was queued before a failover does not hide the lost bat
   const server = await stopAfter(t, startPostgres());
   const { url, schema } = newReplica(server.url, { failover: "storage" });
   const proxy = await stopAfter(t, startPostgresProxy(server.port));
-  const [survivor, voter] = [await openStore(t, proxy.through(url)), await openStore(t, url)];
+  const survivor = await openStore(t, proxy.through(url));
+  const voter = await openStore(t, url);
   for (const key of ["sent", "queued"]) await survivor.transact(increment(key));
   const loseCommits = await laggingStandby(t, server);
 
@@ -123,7 +128,8 @@ testSessions(1, async (t, options) => {
   const server = await stopAfter(t, startPostgres());
   const { url } = newReplica(server.url);
   const proxy = await stopAfter(t, startPostgresProxy(server.port));
-  const [store, other] = [await openStore(t, proxy.through(url), options), await openStore(t, url)];
+  const store = await openStore(t, proxy.through(url), options);
+  const other = await openStore(t, url);
   // A call with a failed check writes nothing, and is repeated without that transaction. This matches the Bind of the call that writes.
   const withholdResponses = () => void proxy.loseResponse(/^B(?!.*raced).*sent/s);
   return { store, other, withholdResponses, cut: proxy.cut };

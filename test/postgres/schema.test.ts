@@ -57,7 +57,8 @@ test("a running process does not create a dropped schema again", async (t) => {
 
 test("idle processes do not use a new schema of the same name, although its counter is higher", async (t) => {
   const { url, schema } = newReplica(server.url);
-  const [writer, reader] = [await openStore(t, url), await openStore(t, url)];
+  const writer = await openStore(t, url);
+  const reader = await openStore(t, url);
   await writer.transact(increment("n"));
   await sql(server.url, `DROP SCHEMA ${schema} CASCADE`);
   const successor = await openStore(t, url);

@@ -49,7 +49,8 @@ test("a setting of the role, which only new connections get, is corrected withou
   t.after(reset);
   await sql(server.url, "ALTER ROLE epoxy SET synchronous_commit = off");
   // Only `refused` has opened the connection that checks the settings.
-  const [refused, idle] = [await openStore(t, url), await openStore(t, url)];
+  const refused = await openStore(t, url);
+  const idle = await openStore(t, url);
   await assert.rejects(refused.transact(increment("n")), notReady(/has synchronous_commit off/));
   await reset();
   assert.equal(await retried(() => refused.transact(increment("n"))), 0);

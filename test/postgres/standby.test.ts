@@ -38,7 +38,9 @@ async function setUp(t: Test) {
   const { url, schema } = newReplica(primary.url, { failover: "synchronous" });
   t.after(() => standby.link.heal());
   const open = (name: string) => openStore(t, withParameters(url, { application_name: name }));
-  const [writer, reader, checker] = [await open("writer"), await open("reader"), await open("checker")];
+  const writer = await open("writer");
+  const reader = await open("reader");
+  const checker = await open("checker");
   // Until the checkpointer has reloaded the setting, commits are refused.
   await retried(() => writer.transact(increment("n")));
   for (const store of [reader, checker]) await store.checkDurability();
@@ -129,7 +131,8 @@ test("a read does not overtake an earlier one that waits for its confirmation", 
     await (await held).deliver();
   };
   await writer.transact(increment("n"));
-  const [confirmation, commit] = [proxy.holdRequest(/confirm_1/), proxy.holdRequest(/commit_1/)];
+  const confirmation = proxy.holdRequest(/confirm_1/);
+  const commit = proxy.holdRequest(/commit_1/);
   await read();
   await confirmation;
   // This commit queues behind the first read's confirmation, and the second read's confirmation behind the commit.

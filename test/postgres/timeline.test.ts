@@ -114,7 +114,8 @@ test("the voters refuse an accepted timeline that lacks commits which they have 
 
 test("only failover=storage works without the timeline, and only if no timeline could be refused", async (t) => {
   const server = await stopAfter(t, startPostgres());
-  const [unset, storage] = [newReplica(server.url).url, newReplica(server.url, { failover: "storage" }).url];
+  const unset = newReplica(server.url).url;
+  const storage = newReplica(server.url, { failover: "storage" }).url;
   for (const url of [unset, storage]) await (await openStore(t, url)).close();
   await sql(server.adminUrl, "REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn() FROM PUBLIC");
 

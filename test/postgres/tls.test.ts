@@ -72,7 +72,10 @@ async function connection(given: Case): Promise<string> {
   }
 }
 
-const [TLS, PLAIN, UNTRUSTED, OTHER_NAME] = [/^TLS$/, /^plain$/, /certificate that is not trusted/, /certificate for another host name/];
+const TLS = /^TLS$/;
+const PLAIN = /^plain$/;
+const UNTRUSTED = /certificate that is not trusted/;
+const OTHER_NAME = /certificate for another host name/;
 const verifyFull = `sslmode=verify-full&sslrootcert=${ca}`;
 
 for (const [name, given, expected] of [

@@ -19,7 +19,8 @@ test("PROPOSAL 61b: no caller joins a scan that has begun, or gets its failure",
 
 test("concurrent reads and lists share their scans of a backlog", async (t) => {
   const cluster = await formed(t);
-  const [scans, reads] = [t.mock.fn(), t.mock.fn()];
+  const scans = t.mock.fn();
+  const reads = t.mock.fn();
   const store = (real) => {
     scans.mock.mockImplementation(real.openInstances);
     reads.mock.mockImplementation(real.read);

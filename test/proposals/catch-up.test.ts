@@ -45,7 +45,8 @@ test("instances that wait for a missing one are replanned only once it is there,
     });
   });
   await replica.refresh();
-  const [missing, waiting] = [60, 1_500];
+  const missing = 60;
+  const waiting = 1_500;
   await commit(cluster, 3, first + missing, first + missing + waiting - 1);
   const before = store.stats().transactions;
   for (let slot = first; slot < first + missing; slot++) await commit(cluster, 3, slot, slot);
@@ -116,7 +117,8 @@ for (const silence of ["to everything", "to pages alone"])
     const cluster = await formed(t, { limits: { pageEntriesMax: 8, downloadTimeoutMs: 60_000, lagMax: 5 } });
     cluster.isolate(3);
     for (let i = 0; i < 60; i++) await cluster.propose(1, set(`k${i}`, "1"));
-    let [silent, requests] = [0, 0];
+    let silent = 0;
+    let requests = 0;
     cluster.intercept(({ from, to, request }) => {
       if (from === 3 && request.kind === "downloadInstances") {
         if (silent === 0) silent = to;

@@ -173,7 +173,8 @@ describe("hours are closed", () => {
       return response !== null && kindOf(response.outcome) === "added";
     };
     await until("it is added", () => isAdded(1));
-    const [first, startMs] = [newestClosed(cluster), virtualClock.monotonicMs()];
+    const first = newestClosed(cluster);
+    const startMs = virtualClock.monotonicMs();
     await until("20 hours are closed", () => newestClosed(cluster) >= first + 20, 20_000);
     const resume = overrideLimits(cluster.limits, { hourPaceMs: 3_600_000 });
     assert.ok(virtualClock.monotonicMs() - startMs >= 19 * 100);

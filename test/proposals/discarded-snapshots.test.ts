@@ -8,7 +8,7 @@ import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, set, textOf, until } from "../support/virtual-cluster.ts";
 import { altered, faulty, holding, isKey, transferAlmostAll, transferSnapshot, unaware, withLearner } from "./learner.ts";
 
-const [one] = [1 as ReplicaId];
+const one = 1 as ReplicaId;
 const voters = (...ids: number[]) => ids as ReplicaId[];
 const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n });
 
@@ -39,7 +39,8 @@ test("10b: a late completion does not bring back a discarded snapshot", async (t
 
 test("3: two calls that complete one snapshot at two positions do not execute twice what is between them", async (t) => {
   const isEnd = ({ kind, record }: Write) => kind === "progress" && record !== null;
-  const [early, late] = [holding(isEnd), holding(isEnd)];
+  const early = holding(isEnd);
+  const late = holding(isEnd);
   const fault = faulty(isKey("none"), altered);
   const { cluster, newcomer: learner, beside } = await withLearner(t, { voters: 1, fault, learns: false, worker: early.wrap });
   const third = await cluster.start(2, { loops: "sync", store: late.wrap });
@@ -62,7 +63,8 @@ test("3: two calls that complete one snapshot at two positions do not execute tw
 
 test("10b: a mismatch in one snapshot does not discard the next", async (t) => {
   const throws = (write: Write) => write.kind === "ends" && (write.record?.differed ?? null) !== null;
-  const [soon, late] = [holding(throws), holding(throws)];
+  const soon = holding(throws);
+  const late = holding(throws);
   const on = holding((write) => write.kind === "replica" && write.record?.epoch === 2);
   const fault = faulty(isKey("late"), altered);
   const {
@@ -92,7 +94,8 @@ test("10b: a mismatch in one snapshot does not discard the next", async (t) => {
 });
 
 test("10b: the instances executed in an abandoned snapshot are in the next one", async (t) => {
-  const [fault, stale] = [faulty(isKey("late"), altered), unaware(t)];
+  const fault = faulty(isKey("late"), altered);
+  const stale = unaware(t);
   const {
     cluster,
     newcomer: learner,
@@ -183,7 +186,8 @@ test("10b: a read that a voter began is not served from an incomplete snapshot",
 });
 
 test("10b: a resyncing replica is no snapshot source, even if one of its processes does not know yet", async (t) => {
-  const [fault, stale] = [faulty(isKey("late"), altered), unaware(t)];
+  const fault = faulty(isKey("late"), altered);
+  const stale = unaware(t);
   const { cluster, newcomer: learner, beside } = await withLearner(t, { voters: 1, fault, learns: false, worker: stale.wrap });
   await cluster.join(2);
   await transferSnapshot(learner);

@@ -15,7 +15,9 @@ const TOO_LARGE = "x".repeat(300_000);
 /** A cluster in which datacenter 2 is observed. `faults` has the rules of the network, and the first one that matches applies. */
 async function observed(t, { server = {}, ...options } = {}) {
   const cluster = await formed(t, options);
-  const [counted, sent, faults] = [[], [], []];
+  const counted = [];
+  const sent = [];
+  const faults = [];
   const meter = { count: (name, { kind = "" } = {}, by = 1) => by > 0 && counted.push(`${name} ${kind}`.trim()), observe() {} };
   async function restart() {
     await cluster.process(2).stop();

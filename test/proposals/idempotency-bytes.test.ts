@@ -45,7 +45,8 @@ test("the idempotency records of 100 client writes a second take less than 300 M
 
   const keys = createRequestKeys(systemRuntime);
   keys.syncTime({ "epoxy-time": `${Math.floor(Date.now() / 1_000)}` });
-  const [named, plain] = [await bytesOf(keys.make), await bytesOf(randomUUID)];
+  const named = await bytesOf(keys.make);
+  const plain = await bytesOf(randomUUID);
   t.diagnostic(`${Math.round(named)} bytes for a key that names its hour, ${Math.round(plain)} for a plain one`);
   // An hour is closed an hour after its end, and its idempotency records are gone some minutes later.
   assert.ok(named * 100 * 2.1 * HOUR_S < 300e6, `${named} bytes each`);

@@ -11,7 +11,8 @@ import { overrideLimits } from "../support/limits.ts";
 import { virtualClock } from "../support/virtual-clock.ts";
 import { codeOf, createMemoryCluster, type MemoryCluster, type Process, set, until } from "../support/virtual-cluster.ts";
 
-const [one, two] = [1 as ReplicaId, 2 as ReplicaId];
+const one = 1 as ReplicaId;
+const two = 2 as ReplicaId;
 const add = (key: string): Command => ({ kind: "add", key: key as Key, delta: 1n });
 
 /** Datacenter 1 has written `keys` keys, datacenter 2 is a learner, and the test drives its snapshot transfer. */
@@ -366,7 +367,8 @@ test("a prefetched page is fetched again after later changes were applied, which
   });
   await cluster.process(1).stop();
   await cluster.start(1, { store: noted });
-  const [source, learner] = [cluster.replica(1), cluster.replica(2)];
+  const source = cluster.replica(1);
+  const learner = cluster.replica(2);
   await until("datacenter 1 serves", () => source.report().problems.length === 0);
   await source.upgradeFormat({ timeoutMs: 10_000, check: async () => {}, forgetting: true });
   await cluster.propose(1, { kind: "delete", key: "k5" as Key });

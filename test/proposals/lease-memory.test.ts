@@ -32,7 +32,8 @@ test("step 11a: a voter that reads a partial snapshot deletes no key of a live l
   const worker = await cluster.start(1, { loops: "sync" });
   // A snapshot stores keys before their leases. The server sees that state, and misses both the start and the end of the transfer.
   await worker.store.transact((tx) => tx.put({ kind: "lease", id: lease, record: null }));
-  let [isTransferred, rounds] = [false, 0];
+  let isTransferred = false;
+  let rounds = 0;
   const wrap = (store: Store): Store => ({
     ...store,
     async read(kind, ids) {
@@ -85,7 +86,8 @@ test("step 9: a renewal that succeeds while a voter prepares the end keeps the l
 
 test("a server grants leases although another server of its datacenter ended all the earlier ones", async (t) => {
   const cluster = await formed(t, { datacenters: 1, limits: { leasesMax: 5 } });
-  const [one, two] = [cluster.replica(1), (await cluster.start(1)).replica];
+  const one = cluster.replica(1);
+  const two = (await cluster.start(1)).replica;
   await until("both serve", () => two.report().problems.length === 0);
   for (let i = 0; i < 20; i++) assert.equal(await two.endLease({ lease: await grant(one, HOUR_MS), timeoutMs }), true);
   for (let i = 0; i < 5; i++) await grant(one, HOUR_MS);

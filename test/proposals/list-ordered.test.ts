@@ -76,7 +76,8 @@ describe("a linearizable list", () => {
 
   test("has every add that was acknowledged before", async (t) => {
     const cluster = await formed(t);
-    let [isOver, done] = [false, 0];
+    let isOver = false;
+    let done = 0;
     const adding = Promise.all(
       [1, 2, 3].map(async (datacenter) => {
         for (; !isOver; done++) await cluster.propose(datacenter, add);
@@ -93,7 +94,8 @@ describe("a linearizable list", () => {
 
   test("does not judge an instance by a write that the store has yet to confirm", async (t) => {
     const cluster = await formed(t);
-    const [server, { hooks }] = [cluster.replica(1), cluster.datacenter(1)];
+    const server = cluster.replica(1);
+    const { hooks } = cluster.datacenter(1);
     // After these writes the server predicts that new records are absent, so it takes a slot without reading the store.
     for (let i = 0; i < 40; i++, await virtualClock.sleep(150)) await cluster.propose(1, set(`b/${i}`, "1"));
     await cluster.propose(1, set("a/1", "old"));

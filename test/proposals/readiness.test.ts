@@ -58,7 +58,10 @@ async function pausedCluster(t: TestContext, stopsMonotonicClock: boolean) {
   });
   t.after(() => resolve());
   const cluster = await formed(t);
-  let [isPausing, held, pausedMs, skippedMs] = [false, 0, Infinity, 0];
+  let isPausing = false;
+  let held = 0;
+  let pausedMs = Infinity;
+  let skippedMs = 0;
   const clocks = {
     monotonicMs: () => virtualClock.monotonicMs() - skippedMs,
     sleep: (ms, signal) => virtualClock.sleep(ms, signal).then(() => (held > 0 ? resumed : undefined)),

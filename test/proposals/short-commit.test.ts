@@ -117,7 +117,8 @@ describe("25b: the receiver", () => {
     seq: 7,
     entries: [{ commands: [{ kind: "set", key: "a" as Key, value: bytes(value) }], idempotency: null }],
   });
-  const [payload, other] = [payloadOf("1"), payloadOf("2")];
+  const payload = payloadOf("1");
+  const other = payloadOf("2");
   /** Of the bytes 07 01 01 00 01 61 01 01 31 00. Every build must compute the same hash. */
   const payloadHash = "329f2be985cbc0f845ccb209d2d22113f3aa469c45a2dfdabc157e26670ecfb4";
   const id = (2 ** 40 + 900) as InstanceId;

@@ -80,10 +80,8 @@ test("a transaction that lost a race loads again only what another process has c
 test("a new transaction does not read the writes of one that depends on the loser of a race", async () => {
   const storage = createMemoryDisk();
   const latency = () => virtualClock.sleep(10);
-  const [store, other] = [
-    openMemoryStore({ disk: storage, processId: "p", latency }),
-    openMemoryStore({ disk: storage, processId: "q", latency }),
-  ];
+  const store = openMemoryStore({ disk: storage, processId: "p", latency });
+  const other = openMemoryStore({ disk: storage, processId: "q", latency });
   const count = (...names: string[]) => names.map((name) => increment(name));
   const together = (steps: ReturnType<typeof count>) => (tx: Transaction) => void steps.map((step) => step(tx));
   await store.transact(together(count("a", "b", "c")));
@@ -112,7 +110,8 @@ test("a new transaction does not read the writes of one that depends on the lose
 
 test("a pruned record leaves the cache, unless it was written again meanwhile", async () => {
   const store = openMemoryStore({ disk: createMemoryDisk(), processId: "a" });
-  const [pruned, rewritten] = [instance(1, 1), instance(1, 2)];
+  const pruned = instance(1, 1);
+  const rewritten = instance(1, 2);
   await store.transact(putAll(pruned, rewritten));
   const pruning = store.transact(putAll({ ...pruned, record: null }, { ...rewritten, record: null }));
   await Promise.all([pruning, store.transact(putAll(rewritten))]);

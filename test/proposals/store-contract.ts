@@ -42,7 +42,8 @@ function transactionTests(check: CheckFn): void {
 
   check("readShort returns the largest possible tombstone, and skips large values", async ({ open }) => {
     const store = await open();
-    const [version, note] = [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER];
+    const version = Number.MAX_SAFE_INTEGER;
+    const note = Number.MAX_SAFE_INTEGER;
     const deleted = { value: null, version, note };
     await store.transact(
       putAll({ kind: "value", id: "deleted" as Key, record: deleted }, put("large", "v".repeat(2 ** 20), 1), put("small", "v", 1)),
@@ -104,7 +105,8 @@ function transactionTests(check: CheckFn): void {
   });
 
   check("need() loads all its records before a single rerun", async ({ open }) => {
-    const [writer, store] = [await open(), await open()];
+    const writer = await open();
+    const store = await open();
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
     await writer.transact(putAll(...keys.map((key) => put(key, key, 1))));
     let runs = 0;
@@ -117,7 +119,8 @@ function transactionTests(check: CheckFn): void {
   });
 
   check("readCached fills the cache without resetting the miss predictor", async ({ open }) => {
-    const [writer, store] = [await open(), await open()];
+    const writer = await open();
+    const store = await open();
     const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
     await writer.transact(putAll(...keys.map((key) => put(key, key, 1))));
     for (let i = 0; i < 40; i++) await store.transact((tx) => tx.get("value", `new ${i}`));
@@ -137,7 +140,8 @@ function transactionTests(check: CheckFn): void {
   });
 
   check("a cached read never returns a write that the store has not confirmed", async ({ open }) => {
-    const [other, store] = [await open(), await open()];
+    const other = await open();
+    const store = await open();
     const uncached = (untilMs: number) => ({ kind: "previous", id: "", record: { untilMs } }) as const;
     await store.transact(putAll(put("updated", "1", 1), put("deleted", "1", 1)));
     await other.transact(putAll(put("updated", "2", 2), uncached(1)));
@@ -178,7 +182,8 @@ function transactionTests(check: CheckFn): void {
   check(
     "a large record is decoded only if another process has written it, and corruption is still detected",
     async ({ open, damage: corrupt }) => {
-      const [store, other] = [await open(), await open()];
+      const store = await open();
+      const other = await open();
       const large = (version: number) => put("a", `${version}`.repeat(2_000), version);
       const read = async () => (await store.read("value", ["a"]))[0];
       await store.transact(putAll(large(1)));
@@ -203,7 +208,8 @@ function transactionTests(check: CheckFn): void {
 
 function processTests(check: CheckFn): void {
   check("a lost race runs the step again on what the other process wrote", async ({ open }) => {
-    const [one, other] = [await open(), await open()];
+    const one = await open();
+    const other = await open();
     await one.transact(increment("n"));
     await other.transact(increment("n"));
     assert.equal(await one.transact(increment("n")), 2);
@@ -211,7 +217,8 @@ function processTests(check: CheckFn): void {
   });
 
   check("a read-only transaction is validated, and sees another process's writes", async ({ open }) => {
-    const [one, other] = [await open(), await open()];
+    const one = await open();
+    const other = await open();
     await one.transact(putAll(put("a", "old", 1)));
     await other.transact((tx) => {
       tx.get("value", "a");
@@ -225,7 +232,8 @@ function processTests(check: CheckFn): void {
   });
 
   check("new records are not fetched, and one that was wrongly predicted as new is found", async ({ open, damage: corrupt }) => {
-    const [one, other] = [await open(), await open()];
+    const one = await open();
+    const other = await open();
     await other.transact(putAll(put("there", "9", 1), put("damaged", "9", 1)));
     for (let i = 0; i < 40; i++) await one.transact(increment(`new${i}`));
     const { loads, lostRaces } = one.stats();
@@ -263,7 +271,8 @@ function processTests(check: CheckFn): void {
   });
 
   check("a process that writes a record continuously does not starve another one", async ({ open }) => {
-    const [busy, other] = [await open(), await open()];
+    const busy = await open();
+    const other = await open();
     let isOver = false;
     let steps = 0;
     const worker = async () => {

@@ -41,9 +41,20 @@ export function increment(key: string) {
 export function instance(replica: number, position: number): Write {
   const ballot = { epoch: 1 as Epoch, counter: 0, replica: replicaId(replica) };
   const record: InstanceRecord = {
-    ...{ id: id(replica, position), epoch: 1 as Epoch, phase: "committed", ballot, acceptedBallot: ballot, value: "nop" },
-    ...{ deps: { floor: [], explicit: [] }, initPayload: null, initDeps: null, executed: false, waitingCount: 0 },
-    ...{ path: null, outcomes: null, resubmittedAs: null },
+    id: id(replica, position),
+    epoch: 1 as Epoch,
+    phase: "committed",
+    ballot,
+    acceptedBallot: ballot,
+    value: "nop",
+    deps: { floor: [], explicit: [] },
+    initPayload: null,
+    initDeps: null,
+    executed: false,
+    waitingCount: 0,
+    path: null,
+    outcomes: null,
+    resubmittedAs: null,
   };
   return { kind: "instance", id: instanceName(id(replica, position)), record };
 }

@@ -101,10 +101,8 @@ describe("memory store: faults", () => {
   test("one write of another process costs dependent transactions one round trip, and later ones none", async () => {
     const storage = createMemoryDisk();
     const latency = () => virtualClock.sleep(1);
-    const [store, other] = [
-      openMemoryStore({ disk: storage, processId: "p", latency }),
-      openMemoryStore({ disk: storage, processId: "q", latency }),
-    ];
+    const store = openMemoryStore({ disk: storage, processId: "p", latency });
+    const other = openMemoryStore({ disk: storage, processId: "q", latency });
     const rng = createRng(`${seed}`);
     let over = false;
     let refused = 0;
@@ -195,11 +193,10 @@ describe("memory store: faults", () => {
   });
 
   test("records may stay unencoded", async () => {
-    const [storage, codec] = [createMemoryDisk(), createUnencodedCodec()];
-    const [one, other] = [
-      openMemoryStore({ disk: storage, processId: "p", codec }),
-      openMemoryStore({ disk: storage, processId: "q", codec }),
-    ];
+    const storage = createMemoryDisk();
+    const codec = createUnencodedCodec();
+    const one = openMemoryStore({ disk: storage, processId: "p", codec });
+    const other = openMemoryStore({ disk: storage, processId: "q", codec });
     await Promise.all([one, other].flatMap((store) => Array.from({ length: 20 }, () => store.transact(increment("n")))));
     assert.equal((await one.read("value", ["n"]))[0]?.version, 40);
   });

@@ -52,7 +52,9 @@ async function compare(store: DatabaseStore, { keys }: Model, rng: Rng): Promise
   assert.equal((await store.summary()).records, all.length);
   assert.deepEqual(await store.stateNames({ prefix: "", after: null, limit: 100_000 }), all);
   for (let i = 0; i < 20; i++) {
-    const [prefix, after, limit] = [`k${randomKey(rng).slice(0, rng.between(0, 2))}`, `k${randomKey(rng)}`, rng.between(1, 300)];
+    const prefix = `k${randomKey(rng).slice(0, rng.between(0, 2))}`;
+    const after = `k${randomKey(rng)}`;
+    const limit = rng.between(1, 300);
     const wanted = all.filter((name) => name.startsWith(prefix) && name > after).slice(0, limit);
     assert.deepEqual(await store.stateNames({ prefix, after, limit }), wanted, JSON.stringify({ prefix, after, limit }));
   }
@@ -69,7 +71,9 @@ async function encodings({ url }: TestRedis): Promise<string[]> {
 for (const args of [[], ["--zset-max-listpack-entries", "8"]])
   test(`names in leaves are those of a plain set ${args.join(" ")}: SEED=${seed}`, async (t) => {
     const { redis, open } = await start(t, args);
-    const [store, model, rng] = [await open("a"), { keys: new Set<string>() }, createRng(`${seed}`)];
+    const store = await open("a");
+    const model = { keys: new Set<string>() };
+    const rng = createRng(`${seed}`);
     for (let round = 0; round < 120; round++) {
       await change(store, model, rng, round % 60 < 40);
       await store.moveNames(rng.between(1, 200), rng.pick([0, 1 / 16]));
@@ -163,7 +167,8 @@ test("names move into leaves once their share reaches a threshold, and each step
 
 test(`names are moved while they change, by processes that end and a Redis that is killed: SEED=${seed}`, async (t) => {
   const { redis, open } = await start(t);
-  const [model, rng] = [{ keys: new Set<string>() }, createRng(`${seed}`)];
+  const model = { keys: new Set<string>() };
+  const rng = createRng(`${seed}`);
   let store = await open("first");
   for (let i = 0; i < 50; i++) await change(store, model, rng, true);
   await compare(store, model, rng);
@@ -198,7 +203,8 @@ test("a key with a name of 16 bytes and a value of 200 takes at most 400 bytes o
   t.after(() => client.disconnect());
   const used = async () => Number(/^used_memory:(\d+)/m.exec(await client.info("memory"))?.[1]);
   // Nearly as many as the table of Redis has places for. What does not grow with the keys is shared by all.
-  const [count, together] = [60_000, 500];
+  const count = 60_000;
+  const together = 500;
   const before = await used();
   for (let first = 0; first < count; first += together)
     await store.transact((tx) => {

@@ -71,7 +71,8 @@ describe("postgres store: tables", () => {
 
   test("a starting process deletes the rows of processes that are long gone, and one that was only idle goes on", async (t) => {
     const { open, query, schema } = harnessFor(t);
-    const [idle, active] = [await open({ processId: "idle" }), await open({ processId: "active" })];
+    const idle = await open({ processId: "idle" });
+    const active = await open({ processId: "active" });
     await idle.transact(increment("n"));
     await query(`UPDATE ${schema}.processes SET written_at = now() - interval '25 hours'`);
     await active.transact(increment("n"));
@@ -120,7 +121,8 @@ describe("postgres store: the index of live keys", () => {
     await assert.rejects(query(`CREATE INDEX CONCURRENTLY data_live ON ${schema}.data ((1 / (length(name) - 2)))`));
     assert.deepEqual(await first.recordIds("value", live), ["a", "b"]);
     await query(`DROP FUNCTION ${schema}.live_names_1`);
-    const [builder, other] = [await open(), await open()];
+    const builder = await open();
+    const other = await open();
     assert.deepEqual(await builder.recordIds("value", live), ["a", "b"]);
     await until("the index is built", async () => {
       await other.transact(increment("c"));
@@ -203,7 +205,8 @@ function randomBatch(rng: Rng, records: ReadonlyMap<string, Uint8Array>): BatchT
   return Array.from({ length: rng.between(1, 8) }, () => {
     const checks = some(NAMES, 0.35).map((name) => ({ name, tag: believed.get(name) ?? null }));
     const bytes = Buffer.from(rng.id(), "hex");
-    const [puts, drops] = [some(NAMES, 0.25).map((name) => ({ name, bytes })), some(NAMES, 0.1)];
+    const puts = some(NAMES, 0.25).map((name) => ({ name, bytes }));
+    const drops = some(NAMES, 0.1);
     for (const { name } of puts) believed.set(name, tagOf(bytes));
     for (const name of drops) believed.set(name, null);
     const members = ["1", "2", "3", "4"];

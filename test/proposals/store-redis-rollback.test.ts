@@ -23,7 +23,8 @@ async function start(t: TestContext) {
     t.after(() => store.close().then(wire.close));
     return { wire, store };
   };
-  const [first, second] = [await open(), await open()];
+  const first = await open();
+  const second = await open();
   await first.store.transact(increment("a"));
   await second.store.transact(increment("b"));
   const [files, copy] = ["appendonlydir", "copy"].map((name) => join(redis.folder, name)) as [string, string];
@@ -56,7 +57,8 @@ test("a batch without a reply is not applied to a restarted Redis, so the voters
   await waitFor(async () => (await first.store.read("value", ["b"]))[0]?.version === 2);
   second.wire.refuses = true;
   await rollBack();
-  [second.wire.swallow, second.wire.refuses] = [false, false];
+  second.wire.swallow = false;
+  second.wire.refuses = false;
   await inDoubt;
   assert.equal((await second.store.read("value", ["b"]))[0]?.version, 1);
   assert.equal(second.store.counter(), 2);
@@ -67,10 +69,8 @@ testSessions(4, async (t, options) => {
   t.after(() => redis.stop());
   const wire = await startWire(redis.port);
   const common = { processId: "p", log, resendMs: 120_000, commandTimeoutMs: 120_000 };
-  const [store, other] = [
-    await openRedisStore({ ...common, ...options, url: wire.url }),
-    await openRedisStore({ ...common, url: redis.url }),
-  ];
+  const store = await openRedisStore({ ...common, ...options, url: wire.url });
+  const other = await openRedisStore({ ...common, url: redis.url });
   t.after(() => Promise.all([store.close(), other.close()]).then(wire.close));
   return {
     store,

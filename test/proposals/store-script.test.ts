@@ -170,7 +170,8 @@ test("checking that a record is absent does not load its value", async (t) => {
   assert.ok((await peak()) - before < bytes.length, "Redis held a copy of the arguments");
 });
 
-const [OLD, NEW] = ["old tag.....", "new tag....."];
+const OLD = "old tag.....";
+const NEW = "new tag.....";
 
 test("a check that repeats an earlier one of the batch shares its result, unless the record was written since", async (t) => {
   const { client, commit } = await startBoth(t);
@@ -266,10 +267,8 @@ for (const count of [2_000, 3_999, 4_000, 4_001, 8_001])
     const checksOf = (tag: string | null) => names.map((name) => ({ name, tag }));
     const puts = names.map((name, i) => ({ name, bytes: Buffer.from(OLD + name.padEnd(i % 100 === 0 ? 500 : i % 200)) }));
     const sets = () => Promise.all([SETS.open, SETS.state].map((set) => client.zrange(keyOf(set), "0", "-1")));
-    const [adds, drops] = [
-      { adds: ids, drops: [] },
-      { adds: [], drops: ids },
-    ];
+    const adds = { adds: ids, drops: [] };
+    const drops = { adds: [], drops: ids };
     await commit({ checks: checksOf(null), puts, open: { ...adds, upTo: [] }, state: adds });
     assert.deepEqual(
       await client.mgetBuffer(names.map(keyOf)),

@@ -46,7 +46,8 @@ export function testSessions(
   });
 
   test("a held-back transaction is not sent to the next session", async (t) => {
-    let [sessions, flush] = [0, () => {}];
+    let sessions = 0;
+    let flush = () => {};
     const { store, cut } = await start(t, {
       onStateChange: (isReachable) => (sessions += Number(isReachable)),
       later: (_, run) => (flush = run),

@@ -9,8 +9,17 @@ const MB = 1_000_000;
 const VALUE = "x".repeat(40_000);
 /** Times and pages are scaled down with the stores. Small indexes have pages. */
 const LIMITS = {
-  ...{ keepDecidedMs: 1_000, leftBehindMs: 1_000, logLagMs: 1_500, logTurnMs: 1_000, savePeersEveryMs: 1_000 },
-  ...{ catchUpBatch: 2, executeRootsMax: 2, snapshotPageEntries: 2, fetchBytesMax: 100_000, indexEntriesMax: 2, indexLatest: 1 },
+  keepDecidedMs: 1_000,
+  leftBehindMs: 1_000,
+  logLagMs: 1_500,
+  logTurnMs: 1_000,
+  savePeersEveryMs: 1_000,
+  catchUpBatch: 2,
+  executeRootsMax: 2,
+  snapshotPageEntries: 2,
+  fetchBytesMax: 100_000,
+  indexEntriesMax: 2,
+  indexLatest: 1,
 };
 
 const stored = (cluster: MemoryCluster, at: number, prefix: string) =>

@@ -41,7 +41,8 @@ async function replicaOne(t: TestContext) {
 async function withBadCertificate(t: TestContext): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-tls-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const [key, cert] = [join(folder, "key.pem"), join(folder, "cert.pem")];
+  const key = join(folder, "key.pem");
+  const cert = join(folder, "cert.pem");
   const kind = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", "/CN=epoxy"];
   execFileSync("openssl", ["req", "-x509", ...kind, "-keyout", key, "-out", cert], { stdio: "ignore" });
   const server: Server = createServer({ key: readFileSync(key), cert: readFileSync(cert) });

@@ -32,7 +32,8 @@ async function contending(t) {
     codesOf: (...commands) => Promise.all(commands.map((command) => codeOf(propose(command)))),
     /** Leaves a command of datacenter 3 undecided, and known only to these voters. */
     async stall(command, voters = [1, 2]) {
-      [isStalling, reached] = [true, voters];
+      isStalling = true;
+      reached = voters;
       await codeOf(cluster.propose(3, command, 5));
     },
     /** Makes a request of datacenter 1 take the slow path, by a concurrent write of `key`. */

@@ -300,7 +300,8 @@ describe("which replicas may vote", () => {
   });
 
   test("R7 of RECONFIGURE: Validate ignores instances of other epochs, and PreAccept those of earlier ones", () => {
-    const [earlier, later] = [id(2, 1), id(2, 5)];
+    const earlier = id(2, 1);
+    const later = id(2, 5);
     const writes = [
       put(earlier, { phase: "committed", value: payload(2), deps: deps() }),
       put(later, { epoch: epoch(3), phase: "committed", value: payload(3), deps: deps() }),

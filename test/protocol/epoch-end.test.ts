@@ -18,7 +18,8 @@ import type { EndsRecord, Epoch, ReplicaId } from "../../protocol/types.ts";
 
 const id = (number: number) => number as ReplicaId;
 const epoch = (number: number) => number as Epoch;
-const [a, b] = ["a".repeat(32), "b".repeat(32)];
+const a = "a".repeat(32);
+const b = "b".repeat(32);
 
 describe("10a: what a joining replica that holds `a` concludes from the old voters' digests", () => {
   const same: DigestComparison = { kind: "same" };

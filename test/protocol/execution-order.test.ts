@@ -172,7 +172,8 @@ test("whatever order commits arrive in, conflicting commands execute in one orde
       const payload = (one: InstanceId) => left.state.get("instance", instanceName(one))?.value;
       for (const x of left.done) {
         for (const y of left.done) {
-          const [px, py] = [payload(x), payload(y)];
+          const px = payload(x);
+          const py = payload(y);
           if (px === "nop" || py === "nop" || x === y || !payloadsConflict(px as Payload, py as Payload)) continue;
           assert.equal(
             left.done.indexOf(x) < left.done.indexOf(y),

@@ -12,7 +12,10 @@ import { testView } from "../support/view.ts";
 import { bytes, id, noMembers } from "./arbitrary.ts";
 import { all, instance, progress, replica, view } from "./committed.ts";
 
-const [a, b, c, d] = [id(1, 1), id(2, 1), id(3, 1), id(1, 2)];
+const a = id(1, 1);
+const b = id(2, 1);
+const c = id(3, 1);
+const d = id(1, 2);
 
 describe("planExecution", () => {
   const cases: readonly {
@@ -293,7 +296,8 @@ describe("executeComponents", () => {
 });
 
 test("52a: an instance waits for the top of a distant floor only if a peer has executed that", () => {
-  const [top, missing] = [id(2, 500), id(3, 400)];
+  const top = id(2, 500);
+  const missing = id(3, 400);
   const root = instance(a, { floor: [[2, 500]] });
   const blockers = (writes: readonly Write[], isExecutedByPeer: boolean) => {
     const waitsFor = (waiting: InstanceId) => (waiting === top ? missing : undefined);

@@ -103,7 +103,8 @@ test("step 5: renewals and attachments commute, and both are ordered against the
 
 describe("schedules of one order", () => {
   test("H1: a replica with a snapshot still has the record of the ended lease, and a late attachment fails there, too", () => {
-    const [dropped, kept] = [testView(), testView()];
+    const dropped = testView();
+    const kept = testView();
     for (const view of [dropped, kept]) run(view, grant(l), attach(l, "v"), end(l, 0), remove(l));
     kept.apply([{ kind: "lease", id: l, record: ENDED_LEASE }]);
     for (const view of [dropped, kept]) {

@@ -5,10 +5,8 @@ import { fc } from "../support/fast-check.ts";
 
 test("after a rollback, an overlay equals one that got only the writes before the savepoint", () => {
   const below = { get: (kind, id) => `${kind} ${id} below` };
-  const [kinds, ids] = [
-    ["value", "row"],
-    ["a", "b", "c"],
-  ];
+  const kinds = ["value", "row"];
+  const ids = ["a", "b", "c"];
   const write = fc.record({ kind: fc.constantFrom(...kinds), id: fc.constantFrom(...ids), record: fc.option(fc.nat()) });
   const content = (view) => ({ writes: view.writes, records: kinds.flatMap((kind) => ids.map((id) => view.get(kind, id))) });
   fc.assert(

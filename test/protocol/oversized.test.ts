@@ -20,7 +20,8 @@ test("a link whose members would not fit into their key is refused without being
 
 test("a payload has room for a full batch and its version floor, but not for thousands of entries", () => {
   assert.ok(bounds.Entries >= defaultLimits.batchEntriesMax + 1);
-  const [preAcceptUpToEntries, length16384] = ["000000000000010001010100", "808001"];
+  const preAcceptUpToEntries = "000000000000010001010100";
+  const length16384 = "808001";
   const bytes = Buffer.from(preAcceptUpToEntries + length16384 + "0000".repeat(16_384), "hex");
   assert.throws(() => decodeRequest(1, bytes), /the list is too long/);
 });

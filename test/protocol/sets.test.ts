@@ -42,7 +42,8 @@ describe("instance ids", () => {
     const anySlot = fc.integer({ min: 1, max: SLOT_MAX });
     fc.assert(
       fc.property(anyReplica, anySlot, anyReplica, anySlot, (r1, s1, r2, s2) => {
-        const [a, b] = [id(r1, s1), id(r2, s2)];
+        const a = id(r1, s1);
+        const b = id(r2, s2);
         assert.equal(Math.sign(a - b), Math.sign(r1 - r2 || s1 - s2));
         assert.equal(parseInstanceName(instanceName(a)), a);
       }),
@@ -223,7 +224,8 @@ describe("deps", () => {
   test("under one floor, equality of normal forms is equality of members", () => {
     fc.assert(
       fc.property(anyFrontier, fc.array(anyId), fc.array(anyId), (floor, some, others) => {
-        const [a, b] = [makeDeps(floor, some), makeDeps(floor, others)];
+        const a = makeDeps(floor, some);
+        const b = makeDeps(floor, others);
         assert.equal(
           sameDeps(a, b),
           allIds.every((one) => hasDep(a, one) === hasDep(b, one)),

@@ -272,7 +272,8 @@ describe("counters", () => {
     fc.assert(
       fc.property(fc.array(anyInt64, { maxLength: 6 }), fc.option(anyInt64), fc.integer(), (deltas, start, turn) => {
         const before = start === null ? null : { value: formatCounter(start), version: 3 };
-        const [one, other] = [holding(before), holding(before)];
+        const one = holding(before);
+        const other = holding(before);
         const cut = deltas.length === 0 ? 0 : Math.abs(turn) % deltas.length;
         apply(one, ...deltas.map((delta) => add(delta)));
         apply(other, ...[...deltas.slice(cut), ...deltas.slice(0, cut)].reverse().map((delta) => add(delta)));

@@ -115,7 +115,9 @@ test("step 5: adds with different floors commute", () => {
 });
 
 test("step 8: in a cycle the tombstone is purged after a write that names no floor yet", () => {
-  const [old, between, forgets] = [id(1, 1), id(2, 1), id(3, 1)];
+  const old = id(1, 1);
+  const between = id(2, 1);
+  const forgets = id(3, 1);
   const committed = (one: typeof old, value: Payload, ...deps: readonly (typeof old)[]) =>
     instance(one, { phase: "committed", value, deps: { floor: [], explicit: deps } });
   const view = testView([

@@ -134,8 +134,10 @@ function lifeline(x: number, replica: number, height: number, boxes: readonly Bo
 
 function arrowAt({ from, to, begin, end, text, kind }: Arrow, x: (replica: number) => number, y: (row: number) => number): string {
   const share = kind === "lost" ? LOST_SHARE : 1;
-  const [x1, y1] = [x(from), y(begin)];
-  const [x2, y2] = [x1 + (x(to) - x1) * share, y1 + (y(end) - y1) * share];
+  const x1 = x(from);
+  const y1 = y(begin);
+  const x2 = x1 + (x(to) - x1) * share;
+  const y2 = y1 + (y(end) - y1) * share;
   const way = Math.atan2(y2 - y1, x2 - x1);
   const tip = [0, -1, 1].map((side) => {
     const turned = way + Math.PI + side * 0.35;
@@ -147,7 +149,8 @@ function arrowAt({ from, to, begin, end, text, kind }: Arrow, x: (replica: numbe
       : `<polygon class="tip" points="${tip.join(" ")}"/>`;
   // Near its end, where arrows that left together are apart; always upright.
   const at = kind === "lost" ? 1 : Math.abs(to - from) > 1 ? 0.7 : 0.55;
-  const [tx, ty] = [x1 + (x2 - x1) * at, y1 + (y2 - y1) * at - 5];
+  const tx = x1 + (x2 - x1) * at;
+  const ty = y1 + (y2 - y1) * at - 5;
   return `<line class="${kind}" x1="${round(x1)}" y1="${round(y1)}" x2="${round(x2)}" y2="${round(y2)}" stroke-width="1.5"/>${head}<text class="halo" x="${round(tx)}" y="${round(ty)}" text-anchor="middle" font-size="11">${escaped(kind === "lost" ? `${text}: lost` : text)}</text>`;
 }
 

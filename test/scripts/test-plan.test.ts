@@ -61,7 +61,9 @@ describe("the plan", () => {
   });
 
   test("starts the longest file first, and a new file before the short ones", () => {
-    const [short, added, long] = ["a.slow.test.ts", "b.slow.test.ts", "c.slow.test.ts"];
+    const short = "a.slow.test.ts";
+    const added = "b.slow.test.ts";
+    const long = "c.slow.test.ts";
     assert.deepEqual(planRun([short, added, long], { [short]: 3, [long]: 300 }).slow.processes, [[long], [added], [short]]);
   });
 

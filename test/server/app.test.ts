@@ -186,7 +186,12 @@ describe("rejected on every route", () => {
     { name: "OPTIONS", method: "OPTIONS", url: "/v1/cluster/replicas/3", status: 405, code: "methodNotAllowed", allow: "DELETE, PATCH" },
     {
       name: "a method a path does not take, with a body that is no JSON",
-      ...{ method: "POST", url: "/v1/kv/a", payload: "{", status: 405, code: "methodNotAllowed", allow: "DELETE, GET, HEAD, PUT" },
+      method: "POST",
+      url: "/v1/kv/a",
+      payload: "{",
+      status: 405,
+      code: "methodNotAllowed",
+      allow: "DELETE, GET, HEAD, PUT",
     },
     { name: "keys under another spelling", method: "GET", url: "/v1/%6Bv/abc", status: 404, code: "notFound" },
     { name: "the peers' path", method: "POST", url: "/v1/epoxy/message", status: 404, code: "notFound" },
@@ -236,7 +241,9 @@ describe("rejected on every route", () => {
 });
 
 describe("tokens", () => {
-  const [read, write, admin] = ["read-token-0123456789", "write-token-0123456789", "admin-token-0123456789"];
+  const read = "read-token-0123456789";
+  const write = "write-token-0123456789";
+  const admin = "admin-token-0123456789";
   const tokens = [
     { scope: "read", token: new Secret(read as string) },
     { scope: "write", token: new Secret(write as string) },

@@ -27,7 +27,8 @@ const brief = ({ outcome, keys }) =>
   [outcome, ...keys.map(({ action, key, failed }) => `${action} ${key}${failed ? " failed" : ""}`)].join(", ");
 
 async function audited(t) {
-  const [audit, tokens] = [recordAudit(), live(TOKENS)];
+  const audit = recordAudit();
+  const tokens = live(TOKENS);
   const datacenters = await virtualDatacenters(t, { tokens, auditLog: audit.auditLog });
   const send = (method, url, payload, headers) =>
     datacenters.servers[0].app.inject({ method, url, payload, headers: { ...as("app"), ...headers } });
@@ -35,7 +36,8 @@ async function audited(t) {
 }
 
 test("every route logs its denials, and every route that may write or administer logs each request", async (t) => {
-  const [routes, { auditLog, one }] = [recordRoutes(t), recordAudit()];
+  const routes = recordRoutes(t);
+  const { auditLog, one } = recordAudit();
   const { app } = fakeApp({ tokens: TOKENS, auditLog });
   t.after(() => app.close());
   app.post("/added-later", async () => ({}));
@@ -154,7 +156,8 @@ test("the page's example is written at any log level, after a rotation, and to t
   const file = join(configFolder(t, {}, {}).folder, "audit.log");
   const load = (auditLog) => loadSettings({ flags: { config: "c", auditLog }, environment: {}, readFile: () => Buffer.from(config) });
   assert.throws(() => load("true"), /audit-log must be off, stdout or the absolute path/);
-  const [{ tokens, auditLog }, logged] = [load(file), []];
+  const { tokens, auditLog } = load(file);
+  const logged = [];
   const log = createLogger({ level: "silent", fields: { role: "server", name: "paris" } }, { write: (line) => logged.push(line) });
   const { servers } = await virtualDatacenters(t, { tokens, auditLog: openAuditLog(auditLog, log) });
   const headers = { authorization: `Bearer ${tokens[0].token.reveal()}` };

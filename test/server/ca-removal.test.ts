@@ -15,9 +15,11 @@ import { useSteadyTimeouts } from "../support/steady-server.ts";
 import { fakeDeps } from "./fake-replica.ts";
 import { health, pair, postsDuring, small, two, untilStreamed } from "./peer-pair.ts";
 
-const [oldCa, newCa] = [createCa("old"), createCa("new")];
+const oldCa = createCa("old");
+const newCa = createCa("new");
 const bothCas = oldCa.cert + newCa.cert;
-const [ofOld, ofNew] = [issue(oldCa, loopback), issue(newCa, loopback)];
+const ofOld = issue(oldCa, loopback);
+const ofNew = issue(newCa, loopback);
 const tlsOf = ({ cert, key }: Issued, ca: string): Tls => ({ cert, key: new Secret(key), ca });
 const options = { timeoutMs: 60_000 };
 
@@ -71,7 +73,8 @@ test("a handshake that began before the removal does not outlast it", async (t) 
 for (const side of ["receiver", "sender"] as const)
   for (const [name, theirs] of Object.entries({ removed: ofOld, remaining: ofNew }))
     test(`the ${side} of peer messages ${name === "removed" ? "closes" : "keeps"} its connections with a peer of the ${name} CA`, async (t) => {
-      const [own, other] = [live<Tls | null>(tlsOf(ofNew, bothCas)), live<Tls | null>(tlsOf(theirs, bothCas))];
+      const own = live<Tls | null>(tlsOf(ofNew, bothCas));
+      const other = live<Tls | null>(tlsOf(theirs, bothCas));
       const [receiver, sender] = side === "receiver" ? [own, other] : [other, own];
       const both = await pair(t, { tls: receiver, peers: { connect: createConnectPeer(sender) } });
       await untilStreamed(both);

@@ -8,7 +8,8 @@ import { set } from "../support/virtual-cluster.ts";
 import { virtualDatacenters } from "../support/virtual-servers.ts";
 
 const { sleep, wallMs } = virtualClock;
-const [MINUTE_MS, HOUR_MS] = [60_000, 3_600_000];
+const MINUTE_MS = 60_000;
+const HOUR_MS = 3_600_000;
 
 /** @param skew the offset of datacenter 1's clock */
 async function serve(t: TestContext, skew = { ms: 0 }) {

@@ -16,7 +16,9 @@ import { followVolume, secretVolume } from "../support/secret-volume.ts";
 import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { fakeDeps } from "./fake-replica.ts";
 
-const [serverCa, clientCa, otherCa] = [createCa("servers"), createCa("clients"), createCa("others")];
+const serverCa = createCa("servers");
+const clientCa = createCa("clients");
+const otherCa = createCa("others");
 const server = issue(serverCa, loopback, { usedBy: ["server"] });
 const asClient = { subject: "orders", usedBy: ["client"] } as const;
 const own = issue(clientCa, [], asClient);

@@ -18,7 +18,8 @@ const numbered = (count) => Array.from({ length: count }, (_, i) => `k${i}`);
 /** A cache, and another process that writes to its store. */
 function openCache(t, { bytesMax, latency, ...kept } = {}) {
   const disk = createMemoryDisk(kept);
-  const [store, writer] = [openMemoryStore({ disk, processId: "reader", latency }), openMemoryStore({ disk, processId: "writer" })];
+  const store = openMemoryStore({ disk, processId: "reader", latency });
+  const writer = openMemoryStore({ disk, processId: "writer" });
   const replica = { report: () => ({ incarnation: "one" }) };
   const cache = createSummaryCache({ store, replica, clock: virtualClock, limits: createLimits({ pageBytesMax: 5_000 }) }, bytesMax);
   t.after(cache.close);
@@ -27,7 +28,8 @@ function openCache(t, { bytesMax, latency, ...kept } = {}) {
     let total = EMPTY_SUMMARY;
     for (let from = prefix; from < endOf(prefix); ) {
       const { summary, before } = await cache.summarize({ prefix, from, before: endOf(prefix) }, virtualClock.monotonicMs() + 10);
-      [total, from] = [addSummaries(total, summary), before];
+      total = addSummaries(total, summary);
+      from = before;
     }
     return total;
   }

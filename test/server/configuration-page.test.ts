@@ -86,7 +86,9 @@ describe("docs/configuration.md", () => {
   test("the names of one row are names of one setting", () => {
     const untouched = running({ flags: {}, environment: {} });
     for (const row of rows) {
-      const [flag, variable, field] = [row.flags[0], row.environment[0], row.file[0]];
+      const flag = row.flags[0];
+      const variable = row.environment[0];
+      const field = row.file[0];
       // Files, which test/server/tls.test.ts has.
       if (flag?.includes("-tls-")) continue;
       // It needs a PostgreSQL URL: test/server/store-settings.test.ts.

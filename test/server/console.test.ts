@@ -150,7 +150,10 @@ test("the graph of a key omits unrelated instances and transitive edges, and kee
       initPayload: null,
       deps: { floor: [], explicit: [...deps].sort((a, b) => a - b) },
     }) as unknown as InstanceRecord;
-  const [a, b, c, d] = [id(1, 1), id(2, 1), id(3, 1), id(1, 2)];
+  const a = id(1, 1);
+  const b = id(2, 1);
+  const c = id(3, 1);
+  const d = id(1, 2);
   const graph = graphOf(
     [record(d, 3, [a, b, c]), record(a, 1, []), record(b, 2, [a, c]), record(c, 2, [a, b]), record(id(2, 9), 9, [a], "z")],
     "k" as Key,

@@ -4,8 +4,14 @@ import { test } from "node:test";
 import { dashboardQueries, interpolate } from "./dashboard.ts";
 import { grows, healthy, inputSeries, MINUTES, NAMES, noPromtool, type Series, set, stays, stopsAfter, testRules } from "./promtool.ts";
 
-const [DOWN, NOT_READY, REACHABLE, LEARNER, READY] = [0, 1, 2, 3, 4];
-const [UNAVAILABLE, DEGRADED, HEALTHY] = [0, 1, 2];
+const DOWN = 0;
+const NOT_READY = 1;
+const REACHABLE = 2;
+const LEARNER = 3;
+const READY = 4;
+const UNAVAILABLE = 0;
+const DEGRADED = 1;
+const HEALTHY = 2;
 const options = { skip: noPromtool };
 
 /** A check of the first query of a panel. `expected` is its one value, or the value of each datacenter that it shows. */

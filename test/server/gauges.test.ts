@@ -65,7 +65,8 @@ test("every datacenter counts a lease until it is revoked or expires", async (t)
 test("each lost voter lowers the fault tolerance by one, and a learner does not raise it", async (t) => {
   const cluster = await formed(t, { datacenters: 4, voters: 3 });
   await cluster.join(4);
-  const [voter, learner] = [scraper(() => cluster.replica(1).report()), scraper(() => cluster.replica(4).report())];
+  const voter = scraper(() => cluster.replica(1).report());
+  const learner = scraper(() => cluster.replica(4).report());
   assert.deepEqual([await voter("epoxy_learner"), await learner("epoxy_learner")], [0, 1]);
   for (const [lost, tolerated] of [
     [null, 1],
@@ -133,7 +134,8 @@ test("storeCapacity takes the usual units, and refuses anything else", () => {
 test("of each certificate file, the first certificate to expire is reported, and a reload replaces it", async () => {
   const root = createCa("root");
   const intermediate = intermediateCa(root, "intermediate", { days: 10 });
-  const [leaf, renewed] = [issue(intermediate, ["localhost"]), issue(root, ["localhost"], { days: 30 })];
+  const leaf = issue(intermediate, ["localhost"]);
+  const renewed = issue(root, ["localhost"], { days: 30 });
   let tls = { cert: leaf.cert + intermediate.cert, key: new Secret(leaf.key), ca: root.cert };
   const scrape = scraper(fakeReport, { certificates: () => [...validityOf("api", null), ...validityOf("peer", tls)] });
   const found = (name: string, end = "after") => scrape(`epoxy_certificate_not_${end}_timestamp_seconds{certificate="${name}"}`);

@@ -8,7 +8,8 @@ import { fakeApp, fakeChanges, fakeDeps, fakeReplica, fakeReport } from "./fake-
 
 const heartbeat = (role: string, beat: number) => ({ name: `${role} 1 on host (abcdef)`, build: "test", format: 2, beat });
 type Heartbeats = readonly ReturnType<typeof heartbeat>[];
-const [server, worker] = [heartbeat("server", 3), heartbeat("worker", 1)];
+const server = heartbeat("server", 3);
+const worker = heartbeat("worker", 1);
 
 /** @param stored null: the store is down */
 function depsOf(reported: Heartbeats, stored: Heartbeats | null) {

@@ -17,7 +17,11 @@ async function clusterOf(t: TestContext, datacenters: number) {
   const depsOf = (number: number) => {
     const { replica, store } = cluster.process(number);
     return fakeDeps({
-      ...{ limits: cluster.limits, formats: cluster.formats, clock: virtualClock, replica, store },
+      limits: cluster.limits,
+      formats: cluster.formats,
+      clock: virtualClock,
+      replica,
+      store,
       datacenter: { name: `dc-${number}`, cluster: "test", apiUrl: `http://api-${number}.test` },
       formCluster: (self, others) => replica.bootstrap({ clusterName: "test", ...self, others }),
     });

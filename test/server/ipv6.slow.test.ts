@@ -23,11 +23,21 @@ test("a server on [::] serves clients on both families, and peers on IPv6", { sk
   const [redis, [api, peer, temporal]] = await Promise.all([startRedis(), freePorts(3)]);
   const token = crypto.randomUUID();
   const environment = {
-    ...{ EPOXY_NAME: "paris", EPOXY_STORE: redis.url, EPOXY_TEMPORAL: `127.0.0.1:${temporal}`, EPOXY_LOG_LEVEL: "silent" },
-    ...{ EPOXY_API_LISTEN: `[::]:${api}`, EPOXY_API_URL: `https://[::1]:${api}`, EPOXY_ADMIN_TOKEN: token },
-    ...{ EPOXY_PEER_LISTEN: `[::]:${peer}`, EPOXY_PEER_URL: `https://[::1]:${peer}`, EPOXY_PEER_SECRET: crypto.randomUUID() },
-    ...{ EPOXY_API_TLS_CERT: join(folder, "cert"), EPOXY_API_TLS_KEY: join(folder, "key") },
-    ...{ EPOXY_PEER_TLS_CERT: join(folder, "cert"), EPOXY_PEER_TLS_KEY: join(folder, "key"), EPOXY_PEER_TLS_CA: join(folder, "ca") },
+    EPOXY_NAME: "paris",
+    EPOXY_STORE: redis.url,
+    EPOXY_TEMPORAL: `127.0.0.1:${temporal}`,
+    EPOXY_LOG_LEVEL: "silent",
+    EPOXY_API_LISTEN: `[::]:${api}`,
+    EPOXY_API_URL: `https://[::1]:${api}`,
+    EPOXY_ADMIN_TOKEN: token,
+    EPOXY_PEER_LISTEN: `[::]:${peer}`,
+    EPOXY_PEER_URL: `https://[::1]:${peer}`,
+    EPOXY_PEER_SECRET: crypto.randomUUID(),
+    EPOXY_API_TLS_CERT: join(folder, "cert"),
+    EPOXY_API_TLS_KEY: join(folder, "key"),
+    EPOXY_PEER_TLS_CERT: join(folder, "cert"),
+    EPOXY_PEER_TLS_KEY: join(folder, "key"),
+    EPOXY_PEER_TLS_CA: join(folder, "ca"),
   };
   const running = runServer(loadSettings({ flags: { bootstrap: true }, environment }));
   t.after(async () => {

@@ -16,7 +16,8 @@ import { startTcpRelay } from "../support/tcp-relay.ts";
 import { hangTimeoutMs, until } from "../support/wait.ts";
 import { fakeApp, fakeDeps, fakeReplica } from "./fake-replica.ts";
 
-const [KEYS, VALUE_BYTES] = [50, 100_000];
+const KEYS = 50;
+const VALUE_BYTES = 100_000;
 
 async function start(t: TestContext, database: string) {
   const isRedis = database === "Redis";
@@ -52,7 +53,8 @@ for (const database of ["Redis", "PostgreSQL"])
     const replica = fakeReplica();
     const report = () => ({ ...replica.report(), format: FIRST_FORMAT.changeDetails });
     const given = { store, replica: { ...replica, report } };
-    const [{ app }, deps] = [fakeApp(given), fakeDeps(given)];
+    const { app } = fakeApp(given);
+    const deps = fakeDeps(given);
     t.after(() => app.close());
     const get = async (url: string) => (await app.inject(url)).json();
     const search = async (url: string, cursor = "") => {

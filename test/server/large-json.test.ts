@@ -21,7 +21,9 @@ test("the chunks have the text of JSON.stringify", async () => {
 
 async function assertChunked(t: TestContext, name: string, work: () => Promise<unknown>): Promise<void> {
   const { stringify } = JSON;
-  let [inTurn, most, total] = [0, 0, 0];
+  let inTurn = 0;
+  let most = 0;
+  let total = 0;
   const { mock } = t.mock.method(JSON, "stringify", (...args) => {
     const text = stringify(...args);
     if (inTurn === 0) setImmediate(() => (inTurn = 0));

@@ -51,7 +51,8 @@ test("the last good backup", async (t) => {
   });
 
   await t.test("is not a truncated one, and a failed confirmation only causes a warning", async (t) => {
-    let [body, confirmations] = [backup.slice(0, -20), 0];
+    let body = backup.slice(0, -20);
+    let confirmations = 0;
     const stub = await startStub(({ url }) => {
       if (url !== "/v1/backup/confirm") return { status: 200, body };
       confirmations++;

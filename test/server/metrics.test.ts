@@ -18,7 +18,8 @@ async function everyMetric(): Promise<DocumentedMetric[]> {
   const { registry } = createMetrics(() => fakeReport());
   addStoreGauges(registry, { database: "Redis" });
   addWorkerGauges(registry, () => true);
-  const [report, nothing] = [() => fakeReport(), () => null];
+  const report = () => fakeReport();
+  const nothing = () => null;
   addIdentityGauges(registry, { role: "server", version: "1", settings: { cluster: "c", name: "n" }, report, certificates: () => [] });
   addServerGauges(registry, {
     limits: defaultLimits,

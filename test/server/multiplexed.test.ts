@@ -54,7 +54,8 @@ test("each request has the response that it would have alone", async (t) => {
     if (keyOf(input) === "busy") throw new EpoxyError("overloaded", "too much", { retryAfterSeconds: 3 });
     return propose(input);
   };
-  const [{ app }, { app: other }] = [fakeApp({ replica }), fakeApp()];
+  const { app } = fakeApp({ replica });
+  const { app: other } = fakeApp();
   t.after(() => Promise.all([app.close(), other.close()]));
   const commands = [
     { kind: "set", key: "p", value: "1" },

@@ -60,7 +60,9 @@ async function firstChange({ body }: Response): Promise<string> {
 }
 
 async function callKeyRoutes(call: Call, lease: string): Promise<void> {
-  const [at, accept, binary] = ["a%2Fb", { accept: "application/json" }, { base64: "/wA=" }];
+  const at = "a%2Fb";
+  const accept = { accept: "application/json" };
+  const binary = { base64: "/wA=" };
   await call("putKey", 200, { at, body: "one", headers: { "epoxy-lease": lease } });
   await call("putKey", 412, { at, body: "two", headers: { "if-none-match": "*" } });
   await call("putKey", 412, { at, body: "two", headers: { "epoxy-lease": "0".repeat(32) } });

@@ -30,7 +30,8 @@ describe("admission control bounds the pages that are read from the local store"
       const responses = await Promise.all(Array.from({ length: 50 }, send));
       assert.equal(responses.filter(({ status }) => status === 429).length, 10);
       // 32 are read at once, and the others after them.
-      const [first, last] = [responses[31], responses[32]];
+      const first = responses[31];
+      const last = responses[32];
       assert.ok(last.ms - first.ms >= 100, `${first.ms} and ${last.ms} ms`);
     });
   }

@@ -22,7 +22,9 @@ test("both directions work at every step of the rotation in SECURITY.md, and the
   );
   assert.equal(steps.length, 3);
   const start = () => followVolume(t, { EPOXY_PEER_SECRET_FILE: `${texts["old"]}` });
-  const [a, b, removed] = [start(), start(), start()];
+  const a = start();
+  const b = start();
+  const removed = start();
   const link = (from: typeof a, to: typeof a) =>
     pair(t, { app: { secrets: to.live.peerSecrets }, peers: { secrets: from.live.peerSecrets } });
   const links = [await link(a, b), await link(b, a)];
@@ -41,7 +43,8 @@ test("both directions work at every step of the rotation in SECURITY.md, and the
 });
 
 test("a secret file with a comment in its first line is upgraded by the changelog's step, and is not cut off silently without it", async (t) => {
-  const [comment, text] = ["# the peer secret of the staging cluster", `${texts["old"]}`];
+  const comment = "# the peer secret of the staging cluster";
+  const text = `${texts["old"]}`;
   // Released builds accept every line of the file, and sign with the first.
   const released = (lines: string[]) => live(lines.map((line) => new Secret(line)));
   const upgraded = (lines: string[]) => followVolume(t, { EPOXY_PEER_SECRET_FILE: lines.join("\n") });

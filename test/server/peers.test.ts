@@ -327,7 +327,9 @@ test("a signed message that changes members is taken once, and a retry is signed
     return response.statusCode === 200 ? 200 : response.json().error.code;
   };
   const cancel: PeerRequest = { kind: "coordinatorRequest", name: "cancelReconfiguration", argument: "{}" };
-  const [first, again, read] = [messageOf(cancel), messageOf(cancel), messageOf(kvGet("a"))];
+  const first = messageOf(cancel);
+  const again = messageOf(cancel);
+  const read = messageOf(kvGet("a"));
   const spelled = { ...first, headers: { ...first.headers, "epoxy-signature": `${first.headers["epoxy-signature"]?.toUpperCase()}zz` } };
   assert.deepEqual([await post(first), await post(first), await post(spelled), await post(again)], [200, "forbidden", "forbidden", 200]);
   assert.deepEqual([await post(read), await post(read)], [200, 200]);

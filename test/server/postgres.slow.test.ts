@@ -196,7 +196,8 @@ test("a server on PostgreSQL", async (t) => {
 test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  const [largestKey, largestValue] = ["k".repeat(fixedLimits.keyBytesMax), "v".repeat(fixedLimits.valueBytesMax)];
+  const largestKey = "k".repeat(fixedLimits.keyBytesMax);
+  const largestValue = "v".repeat(fixedLimits.valueBytesMax);
   const onRedis = await startServer(t, redis.url);
   await onRedis.run(["put", largestKey, "-"], largestValue);
   await onRedis.run(["put", "--base64", Buffer.from([0, 0xff, 0x5c]).toString("base64"), "binary key"]);
@@ -204,7 +205,8 @@ test("a backup of Redis restores into PostgreSQL, and the reverse", async (t) =>
   await onRedis.run(["del", "deleted"]);
   await onRedis.run(["put", "leased", "x", "--ttl", "3600"]);
   const { lease } = JSON.parse(await onRedis.run(["get", "leased", "--json"]));
-  const [ofRedis, ofPostgres] = [inFolder("redis.backup"), inFolder("postgres.backup")];
+  const ofRedis = inFolder("redis.backup");
+  const ofPostgres = inFolder("postgres.backup");
   await onRedis.run(["backup", ofRedis]);
   await onRedis.stop();
   const digest = await digestOf(redis.url);

@@ -32,7 +32,8 @@ async function setUp(t: TestContext) {
 
 test("the response about a lease with a forbidden key is the same for every cursor and limit", async (t) => {
   const { send, leaseWith } = await setUp(t);
-  const [mixed, own] = [await leaseWith("team/1", "team/2", "users/7"), await leaseWith("team/3", "team/4")];
+  const mixed = await leaseWith("team/1", "team/2", "users/7");
+  const own = await leaseWith("team/3", "team/4");
   const responses = new Set<string>();
   for (const cursor of ["", "team/1", "users/6", "users/7", "zzz"])
     for (const limit of [1, 100]) {

@@ -164,7 +164,8 @@ test("a lease can be used only with write permission for all its keys", async (t
   const { places } = await servedCluster(t, { tokens });
   const send = sender(places);
   const grant = async (token: string) => JSON.parse(await send(token, "POST /v1/leases", { ttlMs: 60_000 })).id as string;
-  const [ofA, ofBoth] = [await grant(teamA), await grant(teamA)];
+  const ofA = await grant(teamA);
+  const ofBoth = await grant(teamA);
   const attach = (token: string, key: string, lease: string) => send(token, `PUT /v1/kv/${key}`, "1", { "epoxy-lease": lease });
   assert.doesNotMatch(await attach(teamA, "a/1", ofA), /^\d/);
   assert.doesNotMatch(await attach(teamA, "a/2", ofA), /^\d/);

@@ -67,7 +67,8 @@ test("one failed read fails the whole request with the error of a GET", async (t
   };
   const { app } = fakeApp({ replica: fakeReplica({ read }) });
   t.after(() => app.close());
-  const [one, many] = [await app.inject({ url: "/v1/kv/b" }), await app.inject(post({ keys: ["a", "b", "c"] }))];
+  const one = await app.inject({ url: "/v1/kv/b" });
+  const many = await app.inject(post({ keys: ["a", "b", "c"] }));
   assert.deepEqual([many.statusCode, many.body, many.headers["retry-after"]], [503, one.body, "1"]);
 });
 

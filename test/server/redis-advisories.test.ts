@@ -71,7 +71,8 @@ test("an AOF rewrite that cannot start counts as a failure", async (t) => {
 });
 
 test("a Redis with a replica and a promoted replica get a warning, and both accept writes", async (t) => {
-  const [primary, replica] = [await start(t, ["--repl-diskless-sync-delay", "0"]), await start(t)];
+  const primary = await start(t, ["--repl-diskless-sync-delay", "0"]);
+  const replica = await start(t);
   await replica.operator("REPLICAOF", "127.0.0.1", `${primary.redis.port}`);
   await replica.untilInfo(/aof_rewrite_in_progress:0\s+aof_rewrite_scheduled:0.*master_link_status:up/s);
   await primary.assertAdvisories("redisHasReplicas");

@@ -55,7 +55,9 @@ test("a server whose Redis is at maxmemory is not ready and logs that once, unti
 test("a check that cannot run is a warning while Redis is reachable, and the other check goes on", async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
-  const [operator, wire, stop] = [new Redis(redis.url), await startWire(redis.port), new AbortController()];
+  const operator = new Redis(redis.url);
+  const wire = await startWire(redis.port);
+  const stop = new AbortController();
   // Without ACL DRYRUN, the durability check opens a second connection.
   await operator.call("ACL", "SETUSER", "epoxy", "on", ">secret", "~*", "+@all", "-acl");
   const lines: string[] = [];

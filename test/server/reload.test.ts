@@ -23,7 +23,8 @@ const leafOf = (issuer: Ca, wanted = {}) => {
 const working = { ...leafOf(issuing), "ca.pem": root.cert };
 const mutual = { peerTlsCert: "peer.pem", peerTlsKey: "peer.key", peerTlsCa: "ca.pem" };
 const tokensOf = (token: string) => ({ tokens: [{ scope: "admin", token }] });
-const [oldToken, newToken] = ["the-token-at-startup", "the-token-after-it"];
+const oldToken = "the-token-at-startup";
+const newToken = "the-token-after-it";
 const NEVER_MS = 3_600_000;
 
 /** The settings of a running process. Without `pollMs` it reloads only on `hangUp`. */
@@ -76,7 +77,8 @@ test("a process starts with files that fail the handshake test, warns, and can s
 });
 
 test("datacenters connect in both directions at every step of the CA rotation in SECURITY.md", async (t) => {
-  const [a, b] = [start(t, mutual, working), start(t, mutual, working)];
+  const a = start(t, mutual, working);
+  const b = start(t, mutual, working);
   const steps: Files[] = [{ "ca.pem": root.cert + newRoot.cert }, leafOf(newRoot), { "ca.pem": newRoot.cert }];
   for (const step of steps)
     for (const datacenter of [a, b]) {

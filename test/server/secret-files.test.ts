@@ -16,7 +16,8 @@ import { followVolume, secretVolume } from "../support/secret-volume.ts";
 import { until } from "../support/steady-cluster.ts";
 import { fakeApp, silentLog } from "./fake-replica.ts";
 
-const [oldToken, newToken] = ["hidden-token-at-startup", "hidden-token-after-it"];
+const oldToken = "hidden-token-at-startup";
+const newToken = "hidden-token-after-it";
 const { cert, key } = issue(createCa("root"), loopback);
 const encrypted = (passphrase: string, type: "pkcs8" | "sec1" = "pkcs8") =>
   createPrivateKey(key).export({ type, format: "pem", cipher: "aes-256-cbc", passphrase }).toString();

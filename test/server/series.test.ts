@@ -20,7 +20,8 @@ const cases: readonly (readonly Labels[])[] = [
 for (const labelSets of cases) {
   const labelNames = Object.keys(labelSets[0] ?? {});
   test(`with ${labelNames.length} labels, every scrape has the text of prom-client's metrics`, async () => {
-    const [ours, theirs] = [new Registry(), new Registry()];
+    const ours = new Registry();
+    const theirs = new Registry();
     const config = (name: string) => ({ name, help: "Some help.", labelNames });
     const count = createCounter(ours, config("c_total"));
     const observe = createHistogram(ours, config("h_seconds"), bounds);
@@ -43,7 +44,8 @@ for (const labelSets of cases) {
 }
 
 test("the runtime metrics have the names, types and order of prom-client's defaults", async () => {
-  const [ours, theirs] = [new Registry(), new Registry()];
+  const ours = new Registry();
+  const theirs = new Registry();
   addRuntimeMetrics(ours);
   collectDefaultMetrics({ register: theirs });
   const headings = async (registry: Registry) => (await registry.metrics()).split("\n").filter((line) => line.startsWith("#"));

@@ -20,7 +20,8 @@ import { adminToken, servedCluster } from "../support/served-cluster.ts";
 import { eventually, hangTimeoutMs } from "../support/wait.ts";
 import { fakeReplica, silentLog as log } from "./fake-replica.ts";
 
-const [first, second] = ["first/?#%@ password", "second/?#%@ password"];
+const first = "first/?#%@ password";
+const second = "second/?#%@ password";
 
 /** @param setPassword changes the password in the database, and closes the connections of Epoxy's user */
 async function rotate(t: TestContext, url: string, setPassword: (password: string) => Promise<unknown>): Promise<void> {

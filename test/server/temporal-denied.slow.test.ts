@@ -14,7 +14,8 @@ import { fakeReplica } from "./fake-replica.ts";
 
 /** Starts a worker on a Temporal that denies the calls for which `isDenied(method, headers)` is true, or a gRPC status code. */
 async function startOnStub(t, isDenied, reports = [], apiKey = undefined) {
-  const [errors, stop] = [[], new AbortController()];
+  const errors = [];
+  const stop = new AbortController();
   let isPolled = false;
   const temporal = createServer().on("stream", (stream, request) => {
     const method = request[":path"].split("/").at(-1);
@@ -61,7 +62,9 @@ test("the worker starts although its connection for the search attributes fails 
 
 test("the worker retries the creation of missing search attributes, and is not ready meanwhile", async (t) => {
   const reports = [];
-  let [probes, creations, reportsBefore] = [0, 0, null];
+  let probes = 0;
+  let creations = 0;
+  let reportsBefore = null;
   const statusOf = (method) => {
     if (method === "DescribeNamespace") probes++;
     if (method === "CountWorkflowExecutions") return GRPC.invalidArgument;
@@ -97,7 +100,8 @@ test("the worker polls with the previous API key while a reloaded one is invalid
   t.after(() => {
     process.env = before;
   });
-  const [apiKey, sent] = [live(new Secret("first")), []];
+  const apiKey = live(new Secret("first"));
+  const sent = [];
   const record = (method, { authorization }) => void (method === "PollActivityTaskQueue" && sent.push(authorization));
   const { errors } = await startOnStub(t, record, [], apiKey);
 

@@ -121,7 +121,8 @@ test("a call that Temporal times out may still have taken effect", async (t) => 
 
 test("an API key or header that gRPC cannot send is named, but not quoted", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "epoxy-temporal-"));
-  const [secret, before] = ["hidden\u200b", process.env];
+  const secret = "hidden\u200b";
+  const before = process.env;
   process.env = { TEMPORAL_CONFIG_FILE: join(folder, "temporal.toml") };
   t.after(() => {
     process.env = before;

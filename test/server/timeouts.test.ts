@@ -61,7 +61,8 @@ test("a deadline that has passed sets no negative delay, of which Node warns", a
   const { mock } = t.mock.method(globalThis, "setTimeout");
   await systemClock.sleep(-5);
   await new Promise((resolve) => clientAfter(-5, resolve));
-  let [nowMs, rounds] = [0, 0];
+  let nowMs = 0;
+  let rounds = 0;
   t.mock.method(performance, "now", () => (nowMs += 1_000));
   const isRunning = () => rounds++ === 0;
   await poissonArrivals(1_000, isRunning, () => undefined);

@@ -93,7 +93,8 @@ test("on request the stream reports its staleness, after the changes before that
   // Every write that was acknowledged anywhere before the ReadIndex request arrives while the stream is open.
   const onBarrier = t.mock.fn(() => () => {});
   Object.assign(replica, { onBarrier });
-  const [withProgress, other] = [await watch("?progress=true"), await watch("")];
+  const withProgress = await watch("?progress=true");
+  const other = await watch("");
   await until("the voters are queried", () => onBarrier.mock.callCount() === 1);
   store.push(change(value("a", "1", 1)));
   onBarrier.mock.calls[0].arguments[0](0);
@@ -119,7 +120,8 @@ test("previous values are sent only on request, and only if they are known", asy
       { value: null, version: 5 },
     ],
   });
-  const [with_, without] = [await watch("?previous=true&after=i:0-0"), await watch("?after=i:0-0")];
+  const with_ = await watch("?previous=true&after=i:0-0");
+  const without = await watch("?after=i:0-0");
   const previousOf = async ({ take }: typeof without) => (await take(3)).map(({ data }) => (data as { previous?: object }).previous);
   assert.deepEqual(await previousOf(with_), [undefined, { value: "1", version: 1 }, { value: null, version: 5 }]);
   assert.deepEqual(await previousOf(without), [undefined, undefined, undefined]);
@@ -351,7 +353,8 @@ test("the number of watchers is reported as they come and go, without those that
 });
 
 test("a watcher that connects while Redis is slow counts, and is dropped when it leaves meanwhile", async (t) => {
-  const [requested, responded] = [new AbortController(), new AbortController()];
+  const requested = new AbortController();
+  const responded = new AbortController();
   t.after(() => responded.abort());
   const { app, store, watch, url } = await serve(t, { limits: createLimits({ watchersMax: 1 }) });
   const { lastChange } = store;

@@ -13,7 +13,8 @@ import { createWorld, pause, runUntil } from "../../sim/world.ts";
 /** Scales all sizes down: values of 50 kB stand for a megabyte, which makes the test faster. */
 const SCALE = 1 / 20;
 const BYTES_PER_MS = 5_000 * SCALE;
-const [MISSING, SIZE] = [60, 1_000_000 * SCALE];
+const MISSING = 60;
+const SIZE = 1_000_000 * SCALE;
 const BOUND_MS = (2 * MISSING * SIZE) / BYTES_PER_MS;
 
 /** The options say whether the others end an epoch during the partition, and what they write once it has healed. */

@@ -73,7 +73,8 @@ test(`npm run sim -- --seeds 3 --from ${slowSeed} --replicas 3 --operations 20 -
 describe("a seed determines its run", () => {
   for (const seed of [3, 8]) {
     test(`seed ${seed}`, async () => {
-      const [once, again] = [await runSeed({ seed, operations: 20 }), await runSeed({ seed, operations: 20, keepsLines: true })];
+      const once = await runSeed({ seed, operations: 20 });
+      const again = await runSeed({ seed, operations: 20, keepsLines: true });
       assert.equal(again.hash, once.hash);
       assert.deepEqual([...again.coverage], [...once.coverage]);
       assert.deepEqual([again.events, again.virtualMs, again.history.length], [once.events, once.virtualMs, once.history.length]);

@@ -18,7 +18,9 @@ for (const limit of [1, 2])
     const { count, describe } = createTally();
     const calm = { reconfigurations: 0, losses: 0, isLossy: false, isObserved: false };
     await simulate(world, { ...calm, servers: 1, encodes: false, bulk: { valueBytes: 16, keys: 4 }, count }, async (stack) => {
-      const [rng, clients, stop] = [world.rng.fork("queuers"), connectAll(stack), new AbortController()];
+      const rng = world.rng.fork("queuers");
+      const clients = connectAll(stack);
+      const stop = new AbortController();
       const rest = async (msMax: number) => {
         await stack.runtime.sleep(msMax * rng.next(), [stop.signal]);
         return !stop.signal.aborted;

@@ -9,7 +9,8 @@ import { createTally } from "../faults/stack/tally.ts";
 
 /** Slow stores let writes overtake a scan, and short cuts lose single Commits. */
 async function run(t, only: readonly string[], ms: number, expected: readonly string[], { limits = {}, storeMs = 30 } = {}): Promise<void> {
-  const [world, tally] = [createWorld("readers"), createTally()];
+  const world = createWorld("readers");
+  const tally = createTally();
   t.after(tune(world, { rng: null, keepsStacks: true }));
   const shape = { servers: 1, reconfigurations: 0, losses: 0, isAudited: true, count: tally.count };
   await simulate(world, shape, async (stack) => {

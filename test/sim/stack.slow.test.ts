@@ -67,7 +67,8 @@ test("the real client, routes and replicas keep their promises under faults", as
 });
 
 test("a seed of the whole stack is the same run each time", async () => {
-  const [first, second] = [await runStackSeed(2, () => {}), await runStackSeed(2, () => {})];
+  const first = await runStackSeed(2, () => {});
+  const second = await runStackSeed(2, () => {});
   assert.equal(first.trace.hash(), second.trace.hash());
 });
 

@@ -35,7 +35,8 @@ function toolsOf({ cluster, datacenter, ledger, pass, read, replica, isolate }) 
   };
   /** @returns the most instances that each datacenter stored meanwhile */
   const write = async (count, writers = [1, 2]) => {
-    const [writes, most] = [[], {}];
+    const writes = [];
+    const most = {};
     for (let i = 0; i < count; i++) {
       writes.push(put(writers[i % writers.length], `k${i % 4}`));
       await pass(WRITE_EVERY_MS);

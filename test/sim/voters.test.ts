@@ -69,7 +69,8 @@ test("writes pause for at most eight round trips and 500 ms, while three voters 
     const { cluster, world } = stage;
     for (let i = 0; i < 4; i++) addVoter(stage);
     const roundTripMs = Math.max(...cluster.datacenters.flatMap((a) => cluster.datacenters.map((b) => cluster.network.roundTripMs(a, b))));
-    let [isOver, longestMs] = [false, 0];
+    let isOver = false;
+    let longestMs = 0;
     // Each datacenter writes up to ten times a second, so the longest write measures the pause.
     const writers = [1, 2, 3].map(async (number) => {
       while (!isOver) {

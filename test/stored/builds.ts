@@ -125,7 +125,8 @@ async function writeForgotten({ client }: SimDatacenter, { floor }: Pick<Stored,
 
 /** In the newest format names of records are elsewhere. */
 async function movesNames(cluster: MemoryCluster, one: SimDatacenter): Promise<void> {
-  const [keys, names] = [await keysOf(one), await one.store.stateNames({ prefix: "", after: null, limit: 100_000 })];
+  const keys = await keysOf(one);
+  const names = await one.store.stateNames({ prefix: "", after: null, limit: 100_000 });
   await cluster.replica(1).upgradeFormat({ timeoutMs: 15_000, check: async () => {} });
   let moved = 0;
   while (await one.store.moveNames(1)) moved++;

@@ -95,7 +95,8 @@ export function describeClientPackage(name: string, install: (folder: string) =>
         cwd: elsewhere,
         stdio: ["ignore", "pipe", "pipe"],
       });
-      let [said, complaints] = ["", ""];
+      let said = "";
+      let complaints = "";
       child.stderr.on("data", (chunk) => {
         complaints += chunk;
       });

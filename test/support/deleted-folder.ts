@@ -15,7 +15,8 @@ export async function deletedFolder(t: TestContext) {
   for (let at = 0; at < commands.length; at += 500) await client.propose(commands.slice(at, at + 500));
   await client.deletePrefix("docs/");
   const { propose } = replica;
-  let [allowed, appliesFailed] = [Number.POSITIVE_INFINITY, false];
+  let allowed = Number.POSITIVE_INFINITY;
+  let appliesFailed = false;
   replica.propose = async (input) => {
     // A batch of an undelete fills the stream, and the single writes of a test do not.
     Object.assign(cluster.datacenter(1).disk, { changesMax: input.commands.length > 1 ? 1 : 100 });
@@ -35,7 +36,8 @@ export async function deletedFolder(t: TestContext) {
     },
     /** @returns the function that ends the fault */
     failAfterOneProposal({ isApplied = false } = {}) {
-      [allowed, appliesFailed] = [1, isApplied];
+      allowed = 1;
+      appliesFailed = isApplied;
       return () => {
         allowed = Number.POSITIVE_INFINITY;
       };

@@ -8,7 +8,8 @@ import { once } from "node:events";
 import { portIsTaken } from "../../cli/dev/processes.ts";
 
 /** Below the ranges of test clusters. */
-const [firstPort, portCount] = [12_000, 4_000];
+const firstPort = 12_000;
+const portCount = 4_000;
 const reserved = new Set<number>();
 
 /**

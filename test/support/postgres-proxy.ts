@@ -84,7 +84,8 @@ export async function startPostgresProxy(firstTarget: number): Promise<PostgresP
       for (const { client, server } of connections) for (const socket of [client, server]) socket.pause();
     },
     heal() {
-      [isPartitioned, isSilent] = [false, false];
+      isPartitioned = false;
+      isSilent = false;
       for (const { client, server } of connections) for (const socket of [client, server]) socket.resume();
     },
     holdRequest: (pattern) => new Promise((resolve) => traps.push({ pattern, spring: (connection) => hold(connection, resolve) })),

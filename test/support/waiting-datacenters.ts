@@ -49,7 +49,11 @@ export async function waitingDatacenters(t: TestContext, count = 3, limits = {})
     await closePeerPort(number);
     const { replica, store } = cluster.process(number);
     const deps = fakeDeps({
-      ...{ limits: cluster.limits, formats: cluster.formats, replica, store, connectPeer },
+      limits: cluster.limits,
+      formats: cluster.formats,
+      replica,
+      store,
+      connectPeer,
       tokens: [{ scope: "admin", token: new Secret(adminToken) }],
       peerSecrets: [peerSecret],
       datacenter: { name: `dc-${number}`, cluster: "test", apiUrl: `http://api-${number}.test` },

@@ -52,7 +52,11 @@ for (const ifAbsent of [true, false])
     targets: ["from/a", "from/b"],
     async operate({ client, prefix }) {
       await writeEntries([["a", "b"].map((name) => ({ key: `${prefix}from/${name}`, value: "2" }))], {
-        ...{ ifAbsent, commandsMax: 1, requestsMax: 1, toShortWire: (text) => text, onProgress() {} },
+        ifAbsent,
+        commandsMax: 1,
+        requestsMax: 1,
+        toShortWire: (text) => text,
+        onProgress() {},
         read: createImportReader(client, { prefix, keyCount: 2 }),
         propose: async (commands) => (await client.propose(commands)).results,
       });

@@ -56,7 +56,8 @@ const rivals = Object.fromEntries([
 export async function checkGatewayWindows(t, { state, settings = { Behavior: "delete" }, operate }) {
   const { cluster, gatewayAt, urlOf } = await consulCluster(t);
   Object.assign(cluster.limits, { leaseTtlMsMin: 1, leaseGraceMs: 0, leaseTurnMs: 0 });
-  const [gateway, gateways] = [await gatewayAt(1), { 1: await gatewayAt(1), 3: await gatewayAt(3) }];
+  const gateway = await gatewayAt(1);
+  const gateways = { 1: await gatewayAt(1), 3: await gatewayAt(3) };
   const clients = { 1: virtualClient(t, { endpoints: [urlOf(1)] }), 3: virtualClient(t, { endpoints: [urlOf(3)] }) };
   const other = await gateway.session({ TTL: "1h" });
   const stored = async (key) => (await clients[1].get(key, { read: "local" })) ?? { key, value: null };
@@ -67,7 +68,8 @@ export async function checkGatewayWindows(t, { state, settings = { Behavior: "de
   for (const each of Object.values(gateways)) each.beforeEach((text) => isOfRun(text) && !current.isRivalRunning && current.operated);
   const operation = {
     async prepare(run) {
-      const [key, second] = [`${run.prefix}key`, `${run.prefix}second`];
+      const key = `${run.prefix}key`;
+      const second = `${run.prefix}second`;
       const session = await gateway.session({ TTL: "1h", ...settings });
       if (state !== "absent") await gateway.put(state === "held" ? `${key}?acquire=${session}` : key, "first");
       const { index } = await gateway.get(`${key}?stale`);
@@ -84,7 +86,8 @@ export async function checkGatewayWindows(t, { state, settings = { Behavior: "de
     async observe({ key, second, session }) {
       const nameOf = (id) => id && ({ [session]: "the session", [other]: "another session" }[id] ?? "a lease");
       const describe = async (name) => {
-        const [item, lock] = [itemOf(await stored(name)), lockOf(await stored(LOCKS + name))];
+        const item = itemOf(await stored(name));
+        const lock = lockOf(await stored(LOCKS + name));
         const value = item && Buffer.from(item.value).toString();
         return { value, lockIndex: item?.lockIndex, holder: nameOf(item?.session), lock: nameOf(lock?.session) };
       };

@@ -63,7 +63,9 @@ export async function startDatacenter(
   };
   const ports = { limits, formats, store, peers, clock, random, workflows, log, meter };
   const replica: Replica = createReplica(ports, { build: BUILD, processName: `server ${name}`, loops: "all", omitPreviousValues, onFatal });
-  const [peerUrl, apiUrl, apiPath] = [`http://${name}`, `http://api.${name}`, join(folder, `api.${name}.sock`)];
+  const peerUrl = `http://${name}`;
+  const apiUrl = `http://api.${name}`;
+  const apiPath = join(folder, `api.${name}.sock`);
   const deps: AppDeps = {
     ...ports,
     build: BUILD,

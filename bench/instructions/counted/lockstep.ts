@@ -33,7 +33,11 @@ export function startLockstep(): Lockstep {
   const timers = new Set<Timer>();
   const sockets: Socket[] = [];
   const bytesWritten = new Array<number>(DATACENTERS).fill(0);
-  let [nowMs, untilMs, nextTimerMs, idleTurns, busyShare] = [0, 0, 0, 0, 0];
+  let nowMs = 0;
+  let untilMs = 0;
+  let nextTimerMs = 0;
+  let idleTurns = 0;
+  let busyShare = 0;
 
   let isRunning = false;
 
@@ -82,7 +86,10 @@ export function startLockstep(): Lockstep {
   function turn(): void {
     setImmediate(turn);
     idleTurns = flushStores() || untilMs > nowMs ? 0 : idleTurns + 1;
-    if (isRunning && idleTurns >= IDLE_TURNS && timers.size > 0) [untilMs, idleTurns] = [Math.max(nowMs, nextTimerMs), 0];
+    if (isRunning && idleTurns >= IDLE_TURNS && timers.size > 0) {
+      untilMs = Math.max(nowMs, nextTimerMs);
+      idleTurns = 0;
+    }
     nowMs = untilMs;
     if (nowMs >= nextTimerMs) runTimers();
   }
@@ -111,7 +118,8 @@ export function startLockstep(): Lockstep {
       untilMs += ms;
     },
     startClock() {
-      [isRunning, idleTurns] = [true, 0];
+      isRunning = true;
+      idleTurns = 0;
     },
     setBusyShare(share) {
       busyShare = share;

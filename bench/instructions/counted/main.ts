@@ -55,7 +55,8 @@ async function withoutOptimizing(work: () => Promise<void>): Promise<void> {
 async function runWorkload(datacenters: readonly Datacenter[], workload: Workload): Promise<void> {
   const clients = Array.from({ length: workload.clients }, (_, index) => createClient(datacenters[index % DATACENTERS]?.apiPath ?? ""));
   const send = async (requests: Buffer[]): Promise<void> => {
-    const [next, onResponse] = [() => requests.pop(), () => lockstep.spend(workload.requestMs)];
+    const next = () => requests.pop();
+    const onResponse = () => lockstep.spend(workload.requestMs);
     await Promise.all(clients.map((client) => client.run(next, onResponse)));
   };
   const { warmUp, measured } = requestsOf(workload, plan.overwrite);

@@ -25,7 +25,8 @@ export function EditCard({ live, draft, onChange }: Props): JSX.Element {
     onChange(next);
     setReplacements((count) => count + 1);
   };
-  const [close, isJson] = [() => onChange(null), mode === "text" && /^\s*[{[]/.test(text)];
+  const close = () => onChange(null);
+  const isJson = mode === "text" && /^\s*[{[]/.test(text);
   const { state = base } = live;
   // An absent key is created on the condition of its absence. Its version falls to 0 when its tombstone is purged.
   const isOutdated = state.version !== base.version && (state.value ?? base.value) !== null;

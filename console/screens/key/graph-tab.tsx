@@ -89,9 +89,14 @@ function Graph({ instances }: { readonly instances: readonly InstanceNode[] }): 
 /** An arrow within one row is curved, so that it passes above the instances in between. */
 function arrow(from: Point, to: Point): string {
   const { radius, step } = SIZE;
-  const [dx, dy] = [to.x - from.x, to.y - from.y];
-  const [ux, uy] = [dx / Math.hypot(dx, dy), dy / Math.hypot(dx, dy)];
-  const [x1, y1, x2, y2] = [from.x + ux * radius, from.y + uy * radius, to.x - ux * (radius + 2), to.y - uy * (radius + 2)];
+  const dx = to.x - from.x;
+  const dy = to.y - from.y;
+  const ux = dx / Math.hypot(dx, dy);
+  const uy = dy / Math.hypot(dx, dy);
+  const x1 = from.x + ux * radius;
+  const y1 = from.y + uy * radius;
+  const x2 = to.x - ux * (radius + 2);
+  const y2 = to.y - uy * (radius + 2);
   return dy === 0 && Math.abs(dx) > step ? `M${x1} ${y1 - 4}Q${(x1 + x2) / 2} ${y1 - 42} ${x2} ${y2 - 4}` : `M${x1} ${y1}L${x2} ${y2}`;
 }
 

@@ -39,9 +39,12 @@ export function brokenJsonError(before: WireBytes | null, after: WireBytes): str
 export function formatJson(text: string): string | null {
   if (jsonErrorOf(text) !== null) return null;
   const lineBreak = lineBreakOf(text);
-  let [formatted, depth, last] = ["", 0, ""];
+  let formatted = "";
+  let depth = 0;
+  let last = "";
   for (const [token] of text.matchAll(JSON_TOKEN)) {
-    const [wasOpened, closes] = [last === "{" || last === "[", token === "}" || token === "]"];
+    const wasOpened = last === "{" || last === "[";
+    const closes = token === "}" || token === "]";
     depth += Number(wasOpened) - Number(closes);
     if (wasOpened !== closes || last === ",") formatted += lineBreak + "  ".repeat(depth);
     formatted += token === ":" ? ": " : token;

@@ -117,7 +117,8 @@ type ComparisonProps = { readonly base: KeyState; readonly stored: WireBytes; re
 
 function Comparison({ base, stored, valueLabel }: ComparisonProps): JSX.Element {
   const { before, after, isSame } = useMemo(() => {
-    const [old, value] = [withoutHeader(base.value), withoutHeader(stored)];
+    const old = withoutHeader(base.value);
+    const value = withoutHeader(stored);
     const mode = modeFor(old, value);
     return { before: toEditable(old, mode), after: toEditable(value, mode), isSame: areSame(base.value, stored) };
   }, [base, stored]);
@@ -139,9 +140,11 @@ function Comparison({ base, stored, valueLabel }: ComparisonProps): JSX.Element 
 }
 
 function consulEffectOf(replaced: WireBytes | null, stored: WireBytes): string | null {
-  const [before, after] = [consulValueOf(replaced), consulValueOf(stored)];
+  const before = consulValueOf(replaced);
+  const after = consulValueOf(stored);
   if (before === null && after === null) return null;
-  const [from, to] = [before?.flags ?? 0n, after?.flags ?? 0n];
+  const from = before?.flags ?? 0n;
+  const to = after?.flags ?? 0n;
   const lock = after?.session == null ? "is written without a lock" : `stays locked by session ${after.session}`;
   return `Consul's flags ${from === to ? "stay" : `change from ${from} to`} ${to}, and the key ${lock}.`;
 }

@@ -7,7 +7,8 @@ import { formatDuration } from "../../core/format.ts";
 import { sum } from "../../core/traffic.ts";
 import { verdictOfMember } from "../../ui/health.tsx";
 
-const [WIDTH, HEIGHT] = [400, 330];
+const WIDTH = 400;
+const HEIGHT = 330;
 /** With more datacenters the labels would overlap, so only the lines of the serving one get them. */
 const ALL_LABELLED_MAX = 5;
 

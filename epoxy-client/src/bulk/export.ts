@@ -67,7 +67,8 @@ async function exportPages(
   onPage: ExportOptions["onPage"],
 ): Promise<Omit<ExportReport, "stale">> {
   const copies = createCopyFilter();
-  let [keys, leased] = [0, 0];
+  let keys = 0;
+  let leased = 0;
   for await (const page of pages) {
     const entries = page.flatMap((entry) => copies.copyOf(entry) ?? []);
     keys += entries.length;

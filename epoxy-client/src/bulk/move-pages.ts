@@ -32,8 +32,11 @@ const clusterDigits = 8;
 /** @throws InputError if a destination is too long */
 export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
   const { move } = mover;
-  const [fromBytes, toBytes] = [fromWire(move.from).length, fromWire(move.to)];
-  let [pairs, bytes, isWhole] = [[] as Pair[], 0, true];
+  const fromBytes = fromWire(move.from).length;
+  const toBytes = fromWire(move.to);
+  let pairs = [] as Pair[];
+  let bytes = 0;
+  let isWhole = true;
   for await (const source of entriesAt(mover, move.from)) {
     const to = concat([toBytes, fromWire(source.key).subarray(fromBytes)]);
     if (to.length > keyBytesMax)
@@ -43,7 +46,9 @@ export async function* pagesOf(mover: Mover): AsyncGenerator<Page> {
     const size = utf8Length(JSON.stringify(largest));
     if (pairs.length === pageKeysMax || bytes + size > pageBytesMax) {
       yield { pairs, isWhole: false };
-      [pairs, bytes, isWhole] = [[], 0, false];
+      pairs = [];
+      bytes = 0;
+      isWhole = false;
     }
     pairs.push(pair);
     bytes += size;

@@ -68,7 +68,8 @@ export async function applyMove(mover: Mover, preview: MoveReport, onPage?: OnPa
 }
 
 function checkNames({ from, to, isPrefix }: Move): void {
-  const [source, destination] = [fromWire(from), fromWire(to)];
+  const source = fromWire(from);
+  const destination = fromWire(to);
   const shared = Math.min(source.length, destination.length);
   if (isPrefix && source.subarray(0, shared).every((byte, at) => byte === destination[at]))
     throw new InputError("the prefixes overlap, since one begins with the other: move the keys to a temporary prefix first");

@@ -84,10 +84,12 @@ async function search({ client, selection, openSpool, onProgress }: Undeleter, r
     return response;
   };
   const batches: (string | Batch)[] = [];
-  let [batch, bytes] = [[] as DeletedKey[], 0];
+  let batch = [] as DeletedKey[];
+  let bytes = 0;
   const flush = async (): Promise<void> => {
     batches.push((await spool.add(batch)) ?? batch);
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   };
   try {
     for await (const { keys, ...page } of findDeleted({ raw }, selection)) {

@@ -102,7 +102,8 @@ export async function* findDeleted(client: Reader, selection: Selection, bytesMa
 
 async function tombstonesOf(ask: Ask, { name, isPrefix, read }: Selection, bytesMax: number) {
   const unfound = new Map<string, Tombstone>();
-  let [unnamed, bytes] = [0, 0];
+  let unnamed = 0;
+  let bytes = 0;
   const query = { prefix: name, tombstones: "true", keysOnly: "true", limit: String(isPrefix ? pageKeys : 1) };
   for (let cursor: string | null = ""; cursor !== null; ) {
     // The first page waits for the writes of the whole prefix.

@@ -100,7 +100,8 @@ export function fromWire(value: WireBytes): Uint8Array {
 
 export function areSame(one: WireBytes | null, other: WireBytes | null): boolean {
   if (one === null || other === null || (typeof one === "string" && typeof other === "string")) return one === other;
-  const [a, b] = [fromWire(one), fromWire(other)];
+  const a = fromWire(one);
+  const b = fromWire(other);
   return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }
 

@@ -35,7 +35,8 @@ export async function rollBack(
   options: RollbackOptions = {},
 ): Promise<RollbackResponse> {
   checkOptions("rollback", options, { ...callNames, ifVersion: true, permanent: true, leased: true });
-  const [key, call] = [wireOf(name, "a key"), callOptionsOf(options)];
+  const key = wireOf(name, "a key");
+  const call = callOptionsOf(options);
   checkInteger("the version", version, 1);
   if (options.ifVersion !== undefined) checkInteger("ifVersion", options.ifVersion, 0);
   const current = await readState(client, key, { ...call, read: "linearizable" });

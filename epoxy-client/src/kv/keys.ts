@@ -72,7 +72,8 @@ export function createKeys(invoke: Invoke, putWithTtl: PutWithTtl) {
     const ttlMs = value === null ? undefined : ttlOf(options);
     if (value === null || ttlMs === undefined) return invoke(writing(key, value, options));
     // Copies, because the program may reuse its buffers while the lease is granted.
-    const [wire, bytes] = [toWire(key), Uint8Array.from(value)];
+    const wire = toWire(key);
+    const bytes = Uint8Array.from(value);
     const { ifAbsent, ifExists, ifVersion } = options;
     return putWithTtl(
       {

@@ -160,7 +160,8 @@ function derivedKeys(idempotencyKey: string, { ttlMs, content }: TtlWrite): (ste
 
 /** Two 32-bit multiplicative hashes, because Web Crypto is missing on pages without HTTPS. Retries depend on it, so it must never change. */
 function hashOf(parts: readonly Uint8Array[]): string {
-  let [low, high] = [0x811c9dc5, 0x9e3779b9];
+  let low = 0x811c9dc5;
+  let high = 0x9e3779b9;
   const add = (number: number) => {
     low = Math.imul(low ^ number, 0x01000193);
     high = Math.imul(high ^ (high >>> 15) ^ number, 0x85ebca6b);

@@ -217,7 +217,8 @@ async function followEndpoint(transport: Transport, { prefix, contents, finish, 
       } else if (event.event === "gap") keys = null;
       else {
         expectMore();
-        const [since, reportedAgeMs] = [runtime.stopwatch(), event.data.ageMs];
+        const since = runtime.stopwatch();
+        const reportedAgeMs = event.data.ageMs;
         if (keys === null) {
           keys = new Map();
           for (let cursor: string | null | undefined; cursor !== null; expectMore()) {

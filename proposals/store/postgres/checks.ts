@@ -160,7 +160,8 @@ const MINOR_MIN: Readonly<Record<number, number>> = { 15: 13, 16: 9, 17: 5 };
  * @param version `server_version_num`
  */
 export function oldReleaseWarnings(version: number): string[] {
-  const [major, minor] = [Math.floor(version / 10_000), version % 10_000];
+  const major = Math.floor(version / 10_000);
+  const minor = version % 10_000;
   const wanted = MINOR_MIN[major] ?? 0;
   if (minor >= wanted) return [];
   return [

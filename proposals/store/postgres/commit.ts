@@ -99,7 +99,8 @@ async function write(link: Link, batch: Batch, options: WriterOptions, weightMax
     );
     const row = await call(link, session, calls, options);
     if ("cause" in row) return acknowledge(link, batch, await resolveDoubt(link, batch, row.cause, options));
-    const [verdict, counter] = [row[0] as Verdict, Number(row[1])];
+    const verdict = row[0] as Verdict;
+    const counter = Number(row[1]);
     if (verdict === "applied") return acknowledge(link, batch, { counter, failures });
     if (verdict === "unsafe") {
       const problems = await link.checkDurability();

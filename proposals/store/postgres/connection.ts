@@ -76,7 +76,8 @@ async function open(server: PostgresAddress["server"], ssl: Ssl, options: Connec
   client.on("notice", ({ code, message, where = "" }) => {
     // Class 00 is a plain notice. The severity is not checked, because the server translates it.
     if (code?.startsWith("00") || IN_WRITE_FUNCTION.test(where)) return;
-    [warnings, lastWarning] = [warnings + 1, message ?? ""];
+    warnings = warnings + 1;
+    lastWarning = message ?? "";
   });
   await watched(client.connect(), 0).catch((error: unknown) => {
     fail(error);
@@ -138,7 +139,10 @@ function createWatchdog(
   onTimeout: () => void,
 ): Watchdog {
   const everyMs = timeoutMs / CHECKS_PER_TIMEOUT;
-  let [queries, bytesInFlight, bytesRead, idleMs] = [0, 0, 0, 0];
+  let queries = 0;
+  let bytesInFlight = 0;
+  let bytesRead = 0;
+  let idleMs = 0;
   const timer = setInterval(() => {
     idleMs = queries === 0 || socket.bytesRead !== bytesRead ? 0 : idleMs + everyMs;
     bytesRead = socket.bytesRead;

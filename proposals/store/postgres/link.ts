@@ -113,7 +113,8 @@ export async function openLink(
     isClosed: () => isClosed,
     close() {
       const last = session;
-      [isClosed, session] = [true, null];
+      isClosed = true;
+      session = null;
       last?.end(null);
     },
   };

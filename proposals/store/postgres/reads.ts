@@ -43,7 +43,8 @@ export function backendReads(read: Read, hasLiveIndex: () => boolean): BackendRe
       return names.map((name) => found.get(name) ?? null).map((bytes) => (bytes?.length === TAG_BYTES ? null : bytes));
     },
     stateMembers({ from, exclusive, before, live }, limit) {
-      const [lowest, below] = [exclusive ? `${from}\0` : from, before ?? ABOVE_ALL_NAMES];
+      const lowest = exclusive ? `${from}\0` : from;
+      const below = before ?? ABOVE_ALL_NAMES;
       const values = [bytea(lowest), bytea(below), limit];
       if (!live || !hasLiveIndex()) return readNames(read, "names_1", values);
       const keys = [lowest, below].map((name) => bytea(name.startsWith(VALUE_PREFIX) ? name.slice(1) : ABOVE_ALL_KEYS));

@@ -21,7 +21,8 @@ export function split(folded: Folded, bytesMax: number): Folded[] {
   const partFor = (more: number): Folded => {
     if (bytes > 0 && bytes + more > bytesMax) {
       parts.push(part);
-      [part, bytes] = [emptyFolded(), 0];
+      part = emptyFolded();
+      bytes = 0;
     }
     bytes += more;
     return part;

@@ -114,7 +114,8 @@ function tlsOf(query: ReadonlyMap<string, string>): PostgresTls | null {
 }
 
 function clientCertificate(cert: string | undefined, key: string | undefined): Pick<PostgresTls, "certFile" | "keyFile"> {
-  const [certFile, keyFile] = [cert ?? fileIn("PGSSLCERT"), key ?? fileIn("PGSSLKEY")];
+  const certFile = cert ?? fileIn("PGSSLCERT");
+  const keyFile = key ?? fileIn("PGSSLKEY");
   if (certFile !== null && keyFile !== null) return { certFile, keyFile };
   if ((cert ?? key) !== undefined) throw refused("has only one of sslcert and sslkey: give both");
   return { certFile: null, keyFile: null };

@@ -142,10 +142,8 @@ function checkRecords(dialect: Dialect): string {
 function writeRecords({ engine, s }: Dialect): string {
   const columns = `n, substring(b FROM 1 FOR ${TAG_BYTES}), substring(b FROM ${TAG_BYTES + 1})`;
   const replace = "ON CONFLICT (name) DO UPDATE SET tag = excluded.tag, body = excluded.body";
-  const [insert, rows] = [
-    `INSERT INTO ${s}.data (name, tag, body, tombstone)`,
-    "unnest(data_puts, data_bytes, data_tombstones) AS u (n, b, t)",
-  ];
+  const insert = `INSERT INTO ${s}.data (name, tag, body, tombstone)`;
+  const rows = "unnest(data_puts, data_bytes, data_tombstones) AS u (n, b, t)";
   // For INSERT … SELECT, Citus opens a connection for each shard, and only one on each node would hold the gate. It routes VALUES instead.
   const putData =
     engine === "citus"

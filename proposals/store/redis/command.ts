@@ -9,7 +9,10 @@ export type Argument = string | number | Uint8Array;
 /** The first arguments of a command, encoded once for all its calls. */
 type CommandStart = { readonly count: number; readonly bytes: Buffer };
 
-const [ARRAY, BULK, CR, LF] = [0x2a, 0x24, 0x0d, 0x0a];
+const ARRAY = 0x2a;
+const BULK = 0x24;
+const CR = 0x0d;
+const LF = 0x0a;
 
 export function startOf(args: readonly Argument[]): CommandStart {
   const bytes = Buffer.allocUnsafe(sizeOf(args));

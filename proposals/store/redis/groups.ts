@@ -27,7 +27,8 @@ const GROUP_SIZE_MAX = 32;
 const SMALL_BYTES_MAX = 2_048;
 /** Another process may have replaced a small record with a large one. This bounds how many of those a group loads. */
 const SMALL_RECORDS_MAX = 16;
-const [INDEX_PREFIX, VALUE_PREFIX] = [recordName("index", ""), recordName("value", "")];
+const INDEX_PREFIX = recordName("index", "");
+const VALUE_PREFIX = recordName("value", "");
 
 export function groupsOf(transactions: readonly BatchTransaction[]): Group[] {
   const groups: Group[] = [];

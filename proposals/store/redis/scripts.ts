@@ -64,7 +64,8 @@ export function scriptsFor({
 }: Pick<RedisStoreOptions, "prefix" | "processId" | "changesMax" | "changesBytesMax">): Scripts {
   const constants = (values: Readonly<Record<string, string | number>>): string =>
     `local call, ${Object.keys(values).join(", ")} = redis.call, ${Object.values(values).map(literal).join(", ")}\n`;
-  const [stateKey, earlyClaimKey] = [prefix + SETS.state, prefix + SETS.earlyClaim];
+  const stateKey = prefix + SETS.state;
+  const earlyClaimKey = prefix + SETS.earlyClaim;
   const claimKey = prefix + SETS.claim;
   const nameKeys = constants({
     stateKey,

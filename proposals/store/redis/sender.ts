@@ -83,7 +83,8 @@ export function createSender({
   /** With this flag, Redis lets a script write above maxmemory. That is rare, so the script is not preloaded. */
   const callInReserve = callOf("EVAL", `#!lua flags=allow-oom\n${source}`);
   const keyOf = (name: string) => Buffer.from(prefix + name, "latin1");
-  const [counterKey, outcomesKey] = [keyOf(SETS.counter), keyOf(outcomesName(processId))];
+  const counterKey = keyOf(SETS.counter);
+  const outcomesKey = keyOf(outcomesName(processId));
   const history = createBatchHistory();
   let connection = 0;
   let isConnected = false;

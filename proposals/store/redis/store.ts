@@ -115,7 +115,8 @@ type BackendParts = {
 
 function redisBackend({ codec, sender, scripts, redis, prefix, processId, capacityBytes, changesBytesMax }: BackendParts): Backend {
   const key = (name: string) => Buffer.from(prefix + name, "latin1");
-  const [open, digest] = [key(SETS.open), key(SETS.digest)];
+  const open = key(SETS.open);
+  const digest = key(SETS.digest);
   const run = ({ source, keys }: Script, ...args: readonly (string | number | Buffer)[]) =>
     sender.call(["EVAL", source, keys.length, ...keys, ...args]);
   const readChanges = async ({ from, step, limit, bytesMax }: EntryRange) => {

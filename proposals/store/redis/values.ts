@@ -8,11 +8,18 @@
 import type { Argument } from "./command.ts";
 
 /** The first bytes of MessagePack's values. A short string has its length in this byte, and a small number is this byte. */
-const [SHORT_STRING, SHORT_STRING_MAX, STRING, SMALL_MAX, UINT32, FALSE, TRUE] = [0xa0, 31, 0xda, 0x7f, 0xce, 0xc2, 0xc3];
+const SHORT_STRING = 0xa0;
+const SHORT_STRING_MAX = 31;
+const STRING = 0xda;
+const SMALL_MAX = 0x7f;
+const UINT32 = 0xce;
+const FALSE = 0xc2;
+const TRUE = 0xc3;
 /** From this length on, a pair of arguments costs Redis less than hashing the string again. */
 const LONG_BYTES = 384;
 /** Below the 8,000 slots of Lua's stack, and below the smallest `proto-max-bulk-len`. */
-const [PART_VALUES_MAX, PART_BYTES_MAX] = [7_000, 256 * 1024];
+const PART_VALUES_MAX = 7_000;
+const PART_BYTES_MAX = 256 * 1024;
 
 /** Shared by all writers, since each is finished and copied before the next one begins. */
 const scratch = Buffer.allocUnsafeSlow(PART_BYTES_MAX + LONG_BYTES + 3);

@@ -27,7 +27,8 @@ export async function rejoin(
   const { members, coordinator } = await readMembers(deps, timeoutMs);
   // A datacenter that is rejoining is a member twice, with its old id and its new one.
   const entries = members.filter((member) => member.name === name);
-  const [oldest, newest] = [entries[0], entries.at(-1)];
+  const oldest = entries[0];
+  const newest = entries.at(-1);
   if (oldest === undefined || newest === undefined) {
     const names = [...new Set(members.map((member) => member.name))].join(", ");
     throw new EpoxyError("notFound", `${name} is not a member (there are ${names}): add a new datacenter with \`epoxy members add\``);

@@ -51,7 +51,8 @@ test("closed loops: every response is counted once, by datacenter, with its path
 test("clients are spread evenly, and the observer sees only the measured requests", async (t) => {
   const api = await serve(t, () => ({ status: 200, body: "{}" }));
   const busy = [0, 0, 0];
-  const [reported, latencies] = [[] as boolean[], [] as number[]];
+  const reported = [] as boolean[];
+  const latencies = [] as number[];
   const { all, each } = await runLoad({
     ...times,
     apis: [api, api, api],

@@ -94,7 +94,8 @@ describe("the control socket", () => {
 
   test("skips a directory that is missing or whose path is too long", async (t) => {
     const root = rootOf(t);
-    const [missing, long] = [join(root, "missing"), join(root, "x".repeat(80))];
+    const missing = join(root, "missing");
+    const long = join(root, "x".repeat(80));
     mkdirSync(long);
     await assert.rejects(serve(t, undefined, [missing, long]), /ENOENT.*too long.*set TMPDIR/);
     const { roots } = await serve(t, undefined, [missing, long, root]);

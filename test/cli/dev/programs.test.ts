@@ -80,7 +80,8 @@ test("data keeps its major version of PostgreSQL when another one comes first on
   assert.equal(postgresProgramsFor(folder), join(folder, "second"));
 });
 
-const [older, newer] = ["1.5.1 (Server 1.29.1, UI 2.42.1)", "0.0.0-DEV (Server 1.31.0, UI 2.49.1)"];
+const older = "1.5.1 (Server 1.29.1, UI 2.42.1)";
+const newer = "0.0.0-DEV (Server 1.31.0, UI 2.49.1)";
 
 for (const [file, text] of Object.entries({
   "temporal.version": `temporal version ${older}\n`,

@@ -66,7 +66,8 @@ describe("a supervised process", () => {
 
   test("that is started while its restart is pending runs only once", async (t) => {
     const watchdog = createWatchdog();
-    let [deaths, restarts] = [0, 0];
+    let deaths = 0;
+    let restarts = 0;
     const it = supervise(scriptSpec(t, forever), { watchdog, restart: true, onDied: () => deaths++, onRestarted: () => restarts++ });
     t.after(async () => {
       await it.stop();

@@ -108,7 +108,9 @@ describe("services over a real cluster", () => {
   });
 
   test("a list elsewhere, and a live cache, have every write that was acknowledged before", async () => {
-    const [first, second, third] = [clientAt(1), clientAt(2), clientAt(3, 2)];
+    const first = clientAt(1);
+    const second = clientAt(2);
+    const third = clientAt(3, 2);
     const cache = await third.cache("listed/");
     for (let i = 0; i < 50; i++) {
       await first.put(`listed/${i}`, `${i}`);
@@ -131,7 +133,9 @@ describe("services over a real cluster", () => {
   });
 
   test("every client operation works across the three datacenters", async () => {
-    const [first, second, third] = [clientAt(1), clientAt(2), clientAt(3)];
+    const first = clientAt(1);
+    const second = clientAt(2);
+    const third = clientAt(3);
     const { version } = await first.put("ops/k", "one");
     assert.deepEqual(await second.get("ops/k"), { key: "ops/k", value: "one", version });
     await eventually("it is seen locally", hangTimeoutMs, async () => (await third.get("ops/k", { read: "local" }))?.version === version);
@@ -205,7 +209,8 @@ describe("services over a real cluster", () => {
   });
 
   test("a position of one datacenter is a gap in another, and both streams carry the same changes", async () => {
-    const [first, second] = [clientAt(1), clientAt(2)];
+    const first = clientAt(1);
+    const second = clientAt(2);
     const open = async (client: Client, after?: string) => {
       const watching = client.watch({ prefix: "moved/", ...(after === undefined ? {} : { after }) });
       return watching;

@@ -71,7 +71,9 @@ function createCaller(nextAddress: () => string) {
 
   function requestOf({ kind, operations, prefix, separator, behavior }: Step): Parameters<typeof send> {
     const [{ key, value, flags, slot }] = operations;
-    const [path, index, session] = [`kv/${encodeURIComponent(key)}`, indexOf(operations[0]), slots[slot]];
+    const path = `kv/${encodeURIComponent(key)}`;
+    const index = indexOf(operations[0]);
+    const session = slots[slot];
     const put = (condition: string) => ["PUT", `${path}?flags=${flags}${condition}`, value];
     const txn = operations.map(({ verb: Verb, key, value, flags: Flags, age, slot }) => ({
       KV: { Verb, Key: key, Value: value.toString("base64"), Flags, Index: indexOf({ key, age }), Session: slots[slot] },

@@ -116,7 +116,9 @@ test("Patroni has at most one primary across three datacenters", async (t) => {
   }
 
   async function assertFailover(step: TestContext, fault: (datacenter: number) => unknown): Promise<void> {
-    const [old, count, faultMs] = [terms.at(-1), terms.length, performance.now()];
+    const old = terms.at(-1);
+    const count = terms.length;
+    const faultMs = performance.now();
     const { address } = gateways[(old.node + 1) % gateways.length];
     const isLeader = async () => (await getText(address, "/v1/kv/service/orders/leader?raw&stale")) === nodes[old.node].name;
     assert.ok(await isLeader());
@@ -151,7 +153,8 @@ test("Patroni has at most one primary across three datacenters", async (t) => {
     const { node } = terms.at(-1);
     // A demotion restarts PostgreSQL.
     const startTime = () => sqlValue(epoxyRoleUrl(nodes[node].port), "SELECT pg_postmaster_start_time()::text");
-    const [before, faultMs] = [await startTime(), performance.now()];
+    const before = await startTime();
+    const faultMs = performance.now();
     cluster.isolate(node + 1);
     await waitFor("writes outlast the leader key's TTL", () => terms.at(-1).lastMs > faultMs + EXPIRY_MS);
     cluster.heal();

@@ -16,7 +16,8 @@ async function startBackend(t: TestContext, body: string): Promise<string> {
 }
 
 test("Traefik loads a route, and follows its change and its deletion in other datacenters", needs("traefik", "consul"), async (t) => {
-  const [proxy, operator] = [createShell(t), createShell(t, { CONSUL_HTTP_TOKEN: gatewayToken })];
+  const proxy = createShell(t);
+  const operator = createShell(t, { CONSUL_HTTP_TOKEN: gatewayToken });
   const addresses = await startGateways(t);
   const routeTo = async (body: string) =>
     operator.run(blockWith("PathPrefix", addresses).replace(/http:\/\/\S+/, await startBackend(t, body)));

@@ -124,7 +124,9 @@ describe("the chart", { skip: noHelm }, () => {
 
   test("the Consul gateway has its own Service, policy and monitor, and may reach the API", () => {
     const own = rendered.restrictedConsul.filter(isOfGateway);
-    const [pod, service, policy] = [first(own, "Deployment").spec.template, first(own, "Service"), first(own, "NetworkPolicy").spec];
+    const pod = first(own, "Deployment").spec.template;
+    const service = first(own, "Service");
+    const policy = first(own, "NetworkPolicy").spec;
     const selected = (selector: object, among: Manifest[]) => among.filter(({ metadata }) => matches(selector, metadata.labels));
     for (const selector of [service.spec.selector, policy.podSelector.matchLabels])
       assert.deepEqual(selected(selector, podsOf(rendered.restrictedConsul)), [pod]);
@@ -198,7 +200,8 @@ describe("the chart", { skip: noHelm }, () => {
   });
 
   test("an upgrade changes no immutable field", async () => {
-    const [upgraded, quieter] = [await render({ image: { tag: "next" } }), await render({ logLevel: "warn" })];
+    const upgraded = await render({ image: { tag: "next" } });
+    const quieter = await render({ logLevel: "warn" });
     assert.notEqual(first(upgraded, "Job").metadata.name, first(rendered.defaults, "Job").metadata.name);
     assert.deepEqual(first(quieter, "Job"), first(rendered.defaults, "Job"));
     const { template: _, ...immutable } = first(rendered.everything, "StatefulSet").spec;

@@ -36,7 +36,8 @@ const lost = new Set<string>();
 const blocks = PAGES.flatMap(blocksOf).filter(({ where }) => where !== null);
 const npmCache = join(folder, "npm");
 /** The guides install one version and upgrade to another. Each is this checkout under that number. */
-const [installed, upgraded] = ["0.0.1", readVersion(repository)];
+const installed = "0.0.1";
+const upgraded = readVersion(repository);
 const packages = [installed, upgraded].map(pack);
 
 line.join(TEMPORAL, "10.9.0.1");
@@ -101,7 +102,8 @@ async function carryOut(block: Block): Promise<void> {
 
 /** The restored cluster has the data. A lost datacenter of the old one comes back, and each cluster rejects the other's clients. */
 async function checkRestored(): Promise<void> {
-  const [paris, sydney] = [machineOf("paris"), machineOf("sydney")];
+  const paris = machineOf("paris");
+  const sydney = machineOf("sydney");
   await sydney.boot();
   sydney.run("until epoxy health --live; do sleep 2; done");
   const statusAt = (address: string, secrets: string) =>

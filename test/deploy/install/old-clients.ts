@@ -19,7 +19,8 @@ const scenarios = {
   keys: {
     since: "45021fa",
     async run({ old, current, prefix, library }) {
-      const [key, counter] = [`${prefix}key`, `${prefix}counter`];
+      const key = `${prefix}key`;
+      const counter = `${prefix}counter`;
       const { version } = await old.put(key, "one", { ifAbsent: true });
       assert.equal(await valueAt(current, key), "one");
       await current.put(key, "two");
@@ -68,7 +69,8 @@ const scenarios = {
   TTLs: {
     since: "35da3269",
     async run({ old, current, prefix }) {
-      const [short, replaced] = [`${prefix}short`, `${prefix}replaced`];
+      const short = `${prefix}short`;
+      const replaced = `${prefix}replaced`;
       await old.put(replaced, "one", { ttlMs: 600_000 });
       await current.put(replaced, "two", { ttlMs: 600_000 });
       await old.put(replaced, "three", { ttlMs: 600_000 });

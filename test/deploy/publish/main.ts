@@ -108,7 +108,8 @@ describe("a release", () => {
     await at.serve("temporal", startTemporal, `temporal operator namespace describe --namespace default --address ${temporal}`);
     const members = [];
     for (const [i, epoxy] of [fromArchive, fromImage, fromArchive].entries()) {
-      const [name, port] = [`dc-${i + 1}`, at.port + 10 * (i + 1)];
+      const name = `dc-${i + 1}`;
+      const port = at.port + 10 * (i + 1);
       const valkey = `valkey-server --bind 127.0.0.1 --port ${port + 2} --appendonly yes --appendfsync always`;
       await at.serve(`${name}-store`, `mkdir ${name}; exec ${valkey} --dir ${name}`, `valkey-cli -p ${port + 2} ping`);
       const ports = `--api-listen ${api(i + 1)} --peer-listen 127.0.0.1:${port + 1} --metrics-listen 127.0.0.1:${port + 3}`;

@@ -18,7 +18,8 @@ export async function startWorkstation() {
   execFileSync(process.execPath, ["scripts/build.mjs"], { cwd: checkout });
   const { sandbox, folder, base, volumes } = await startBuilder();
   const port = await freeBase();
-  const [host, npmRegistry] = [`127.0.0.1:${port}`, `http://127.0.0.1:${port + 2}`];
+  const host = `127.0.0.1:${port}`;
+  const npmRegistry = `http://127.0.0.1:${port + 2}`;
   const home = `${folder}/tmp/home`;
   const env = {
     PATH: ["/run/programs", dirname(process.execPath), ...programs, systemPath].join(":"),

@@ -24,7 +24,8 @@ test("the search finds quadratic work, and memory that the input does not explai
   };
   // Spends CPU time rather than steps, so that a fast machine sees it too.
   const spin = (ms: number) => {
-    const [start, endMs] = [process.cpuUsage(), performance.now() + ms];
+    const start = process.cpuUsage();
+    const endMs = performance.now() + ms;
     while (performance.now() < endMs || Object.values(process.cpuUsage(start)).reduce((a, b) => a + b) < ms * 1_000);
   };
   assert.match(await findingsOf("a", (text: string) => spin(text.endsWith("ax") ? (text.length / 1_000) ** 2 : 0)), /superlinear/);

@@ -30,7 +30,10 @@ const values = readOptions(import.meta.url, {
   rate: { type: "string", default: "500" },
   report: { type: "string" },
 });
-const [seed, rate, count, requests] = [whole("seed"), whole("rate"), whole("count"), whole("requests")];
+const seed = whole("seed");
+const rate = whole("rate");
+const count = whole("count");
+const requests = whole("requests");
 const secret = new Secret("the secret of the cluster that is fuzzed");
 const baselineMs = 15_000;
 const rssGrowthMiBMax = 50;

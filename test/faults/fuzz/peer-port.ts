@@ -41,7 +41,8 @@ export async function headerOf(secret: Secret, senderUrl: string, receiverUrl: s
     if (reply?.kind !== "healthOk") throw new Error(`${url} returned ${reply?.kind}`);
     return { ...reply, epoch: header.epoch, counter: header.counter };
   };
-  const [from, to] = [await health(senderUrl), await health(receiverUrl)];
+  const from = await health(senderUrl);
+  const to = await health(receiverUrl);
   const { clusterId, incarnation, epoch, counter } = from;
   return { clusterId, from: from.replica, to: to.replica, incarnation, epoch, counter } as RequestHeader;
 }

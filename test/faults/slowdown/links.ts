@@ -110,7 +110,8 @@ export function createLinks({ world, regions, roundTripMs, onRequest }: Dependen
     let addresses: ReadonlyMap<ReplicaId, string> = new Map();
     const requestUrl = (url: string | undefined, to: ReplicaId | 0, request: PeerRequest, { timeoutMs, signal }: PeerRequestOptions) =>
       new Promise<PeerResponse>((resolve, reject) => {
-        const [sender, region] = [process(), regions().find((each) => each.url === url)];
+        const sender = process();
+        const region = regions().find((each) => each.url === url);
         if (!sender.alive) return;
         if (region === undefined || signal?.aborted === true) return reject(new PeerUnreachable("not sent"));
         const settle = (response: PeerResponse | null) => {

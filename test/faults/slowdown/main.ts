@@ -92,7 +92,8 @@ async function runTable(throughClient: boolean, regions: readonly string[], serv
   const faults = chosen("faults", Object.keys(FAULTS)).filter((fault) => !throughClient || CLIENT_FAULTS.includes(fault));
   const bads = chosen("bad", REGIONS).filter((bad) => regions.includes(bad));
   if (faults.length === 0 || bads.length === 0 || (throughClient && regions.length > 3)) return;
-  const [columns, isInMs] = [throughClient ? CLIENT_COLUMNS : REPLICA_COLUMNS, throughClient || values.ms];
+  const columns = throughClient ? CLIENT_COLUMNS : REPLICA_COLUMNS;
+  const isInMs = throughClient || values.ms;
   console.log(`\n${regions.join(", ")}; servers in each: ${servers}; bad: ${bads.join(", ")}; worst/median in ${isInMs ? "ms" : "R"}`);
   printRow(["fault", ...columns]);
   for (const fault of faults) {

@@ -68,8 +68,15 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   const roundTripMs = (a: SimDatacenter, b: SimDatacenter) => lookUpRoundTripMs(builtIn, nameOf(a), nameOf(b));
   const links = createLinks({ world, regions: () => cluster.datacenters, roundTripMs, onRequest: countTraffic(count) });
   const cluster: Cluster = createCluster(world, {
-    ...{ replicas: cell.regions.length, servers: cell.servers, worker: false, encodes: false, isBatched: false },
-    ...{ peers: links.peers, speedup: 1, bandwidths: [null], watch: cell.isObserved ? createObserver(world) : UNOBSERVED },
+    replicas: cell.regions.length,
+    servers: cell.servers,
+    worker: false,
+    encodes: false,
+    isBatched: false,
+    peers: links.peers,
+    speedup: 1,
+    bandwidths: [null],
+    watch: cell.isObserved ? createObserver(world) : UNOBSERVED,
   });
   if (!(await cluster.form())) throw new Error("the cluster did not form");
   for (const driver of cluster.drivers) driver.stopped = true;
@@ -77,7 +84,16 @@ export async function formScene(world: World, cell: Cell): Promise<Scene> {
   if (cell.servers > 1) await pause(world, 2 * world.limits.processHeartbeatMs);
 
   const scene: Scene = {
-    ...{ world, cell, cluster, links, requests, counts, count, roundTripMs, isDraining: false, isOver: false },
+    world,
+    cell,
+    cluster,
+    links,
+    requests,
+    counts,
+    count,
+    roundTripMs,
+    isDraining: false,
+    isOver: false,
     bad: cluster.datacenters[cell.regions.indexOf(cell.bad)] as SimDatacenter,
     healthy: cluster.datacenters.filter((region) => nameOf(region) !== cell.bad),
     measure(column, region, response) {

@@ -99,7 +99,8 @@ async function runRounds(stack: Stack, gateways: Gateways, rng: Rng, plan: Plan)
     await Promise.all(clients.map((client) => client.close()));
   }
   if (!plan.outage) return;
-  const [clients, prefix] = [connectAll(stack), `${plan.prefix}outage/`];
+  const clients = connectAll(stack);
+  const prefix = `${plan.prefix}outage/`;
   const during = () => injectOutage(stack, rng.fork("outage"), prefix);
   const extraActors = { ...plan.extraActors, ...consulActors(gateways, {}) };
   await runRound(stack, rng.fork("outage round"), {
@@ -127,7 +128,12 @@ export async function runRound(
 ): Promise<void> {
   const states = createStates(stack, `${prefix}${SMALL_PAGES_FOLDER}/`);
   const actors: Record<string, Actor> = {
-    ...{ history, outcomes, prefixes, bulk, watchers, leases },
+    history,
+    outcomes,
+    prefixes,
+    bulk,
+    watchers,
+    leases,
     ...Object.fromEntries(Array.from({ length: standbys }, (_, i) => [`standby${i}`, handovers])),
     contenders: contenders(holdings, lock),
     ordered: queuers(holdings, `${lock}-ordered`, 1),

@@ -14,7 +14,8 @@ export async function injectFaults(stack: Stack, rng: Rng, { ms, longPartition }
   const background: Promise<void>[] = [];
   while (runtime.nowMs() < endMs) {
     await runtime.sleep(200 + 1_000 * rng.next());
-    const [kind, datacenter] = [rng.weighted(KINDS), rng.between(1, 3)];
+    const kind = rng.weighted(KINDS);
+    const datacenter = rng.between(1, 3);
     if (kind !== "partial") stack.count(`fault: ${kind}`);
     // A client gives up on an endpoint after a third of its 10 s, so most pauses outlast that.
     if (kind === "pause") await stack.pause(datacenter, rng.between(2_000, 6_000));

@@ -26,12 +26,16 @@ const values = readOptions(import.meta.url, {
   memory: { type: "boolean", default: false },
   trace: { type: "boolean", default: false },
 });
-const [count, from] = [Number(values.seeds), Number(values.from)];
+const count = Number(values.seeds);
+const from = Number(values.from);
 const tally = createTally();
-const [stores, servers] = [storesOf(values.stores), serversOf(values.servers)];
+const stores = storesOf(values.stores);
+const servers = serversOf(values.servers);
 const cluster = values.processes ? await startTortureCluster(3, { stores, servers, audited: true }) : null;
 const startMs = performance.now();
-let [runs, failed, isStopped] = [0, 0, false];
+let runs = 0;
+let failed = 0;
+let isStopped = false;
 for (const signal of ["SIGINT", "SIGTERM"] as const) {
   process.once(signal, () => {
     isStopped = true;

@@ -63,7 +63,8 @@ async function disturbResync(stack: Stack, rng: Rng, absent: number, survivors: 
     return isResyncing || hasReturned();
   };
   if (!(await eventually(stack, hasBegun, 20))) throw new Error(`dc-${absent} does not begin to resync after its outage`);
-  const [kind, target] = [rng.pick(["crash", "partition", "pause"] as const), rng.chance(0.4) ? absent : rng.pick(survivors)];
+  const kind = rng.pick(["crash", "partition", "pause"] as const);
+  const target = rng.chance(0.4) ? absent : rng.pick(survivors);
   await stack.runtime.sleep(rng.pick([0, 50, 500]) * rng.next());
   // A transfer can be complete before the fault comes.
   const when = isResyncing && (await stateIfUp())?.epoch === 0 ? "during" : "after";

@@ -76,7 +76,8 @@ function watchCommits(cluster: TortureCluster): () => Promise<Sizes> {
   return async () => {
     const samples = [...(await countersAt(cluster.api(1), "epoxy_commit_seconds_(?:sum|count)").catch(() => []))];
     const total = (part: string) => samples.reduce((sum, [name, value]) => sum + (name.includes(`_seconds_${part}`) ? value : 0), 0);
-    const [before, now] = [last, { sum: total("sum"), count: total("count") }];
+    const before = last;
+    const now = { sum: total("sum"), count: total("count") };
     if (now.count <= before.count) return {};
     last = now;
     return { [commitLatency]: Math.round((1_000 * (now.sum - before.sum)) / (now.count - before.count)) };

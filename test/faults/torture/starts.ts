@@ -30,7 +30,8 @@ export async function withServerStarts(
 export function checkStartCpu(run: Run, role: "server" | "worker", pid: number | null): void {
   const seconds = pid === null ? null : cpuSecondsOf([pid], []);
   if (seconds === null) return;
-  const [cpuMs, allowedMs] = [Math.round(1_000 * seconds), run.param("startCpuMsMax")];
+  const cpuMs = Math.round(1_000 * seconds);
+  const allowedMs = run.param("startCpuMsMax");
   run.most(`CPU time of a ${role}'s start, ms`, cpuMs);
   if (cpuMs > allowedMs) run.violation(`a ${role} took ${cpuMs} ms of CPU time to start, where ${allowedMs} are allowed`);
 }

@@ -7,11 +7,20 @@ import { lostWrites } from "./verdict.ts";
 let nowNs = 0n;
 const times = () => ({ startNs: nowNs++, endNs: nowNs++ });
 const set = (value: string, version: number): Operation => ({
-  ...{ client: "dc-1.0", op: "set", key: "k", args: { value }, status: "ok", result: { ok: true, version } },
+  client: "dc-1.0",
+  op: "set",
+  key: "k",
+  args: { value },
+  status: "ok",
+  result: { ok: true, version },
   ...times(),
 });
 const read = (client: string, value: string | null, version: number): Operation => ({
-  ...{ client, op: "get", key: "k", status: "ok", result: { value, version } },
+  client,
+  op: "get",
+  key: "k",
+  status: "ok",
+  result: { value, version },
   ...times(),
 });
 

@@ -135,7 +135,8 @@ describe("coordinator", { concurrency: 4 }, () => {
       const isLeaving = () => cluster.members.members.find(({ id }) => id === 4)?.leaving;
       /** Starts the removal, and holds the step whose write matches until the cancellation is accepted. */
       const cancelDuring = async (matches: (next: typeof cluster.members) => boolean) => {
-        let [isHeld, isCancelled] = [false, false];
+        let isHeld = false;
+        let isCancelled = false;
         cluster.beforeChange = async (next) => {
           if (!matches(next)) return;
           isHeld = true;

@@ -192,7 +192,7 @@ describe("replica workflow, through this datacenter's server and worker", () => 
       await until("no more pages", async () => {
         const now = seen.calls.length;
         await sleep(50);
-        [before] = [now];
+        before = now;
         return seen.calls.length === before;
       });
       assert.deepEqual(seen.reports, []);

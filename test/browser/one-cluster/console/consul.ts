@@ -8,7 +8,8 @@ import { clientAt } from "../../../support/console-client.ts";
 import { openConsole } from "../../../support/console-page.ts";
 import { servedCluster } from "../../../support/served-cluster.ts";
 
-const [first, second] = ["11111111-2222-3333-4444-555555555555", "aaaaaaaa-bbbb-cccc-dddd-eeeeeeeeeeee"];
+const first = "11111111-2222-3333-4444-555555555555";
+const second = "aaaaaaaa-bbbb-cccc-dddd-eeeeeeeeeeee";
 const FLAGS = 3304740253564472344n;
 const stored = (text: string, flags: bigint, lockIndex: number, session: string | null) =>
   toWire(encodeConsulValue({ value: Buffer.from(text), flags, lockIndex, session }));

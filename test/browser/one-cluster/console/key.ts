@@ -44,10 +44,12 @@ async function save(shown: ConsolePage) {
 
 describe("editing a key in the console", { skip: noBrowser }, () => {
   test("two editors conflict: the second sees both values, keeps its draft, and overwrites", async (t) => {
-    const [client, key] = [clientOf(t), "key-screen/config/limits"];
+    const client = clientOf(t);
+    const key = "key-screen/config/limits";
     const json = '{"id":12345678901234567890,"retries":3,"retries":5,"regions":["eu","us"],"beta":true}';
     await client.put(key, json);
-    const [first, second] = [await openConsole(t, cluster.api(2).url, hashOf(key)), await openConsole(t, cluster.api(1).url, hashOf(key))];
+    const first = await openConsole(t, cluster.api(2).url, hashOf(key));
+    const second = await openConsole(t, cluster.api(1).url, hashOf(key));
     await second.sees('"id": 12345678901234567890,\n  "retries": 3,\n  "retries": 5');
     await second.checkLooks("key");
     await second.press("Edit");
@@ -79,7 +81,8 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
   });
 
   test("a lost response is an unknown outcome, and the retry writes no second version", async (t) => {
-    const [client, key] = [clientOf(t), "key-screen/lost"];
+    const client = clientOf(t);
+    const key = "key-screen/lost";
     await client.put(key, "a");
     const { url, seen, faults } = await startProxy(t, cluster.api(1).url);
     faults.handle = (_, path) => (path === "/v1/proposals" ? "loseResponse" : "forward");
@@ -134,7 +137,8 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
   });
 
   test("bytes that are not UTF-8 are uploaded, and edited as hex", async (t) => {
-    const [client, key] = [clientOf(t), Buffer.from("key-screen/\xff", "latin1")];
+    const client = clientOf(t);
+    const key = Buffer.from("key-screen/\xff", "latin1");
     const folder = mkdtempSync(join(tmpdir(), "epoxy-upload-"));
     t.after(() => rmSync(folder, { recursive: true }));
     writeFileSync(join(folder, "value"), Buffer.from([0xfe, 0x41]));
@@ -161,7 +165,9 @@ describe("editing a key in the console", { skip: noBrowser }, () => {
 
 describe("a key's history and replicas in the console", { skip: noBrowser }, () => {
   test("a deleted key is restored from its history", async (t) => {
-    const [client, key, long] = [clientOf(t), "key-screen/theme", `${"light ".repeat(100)}end`];
+    const client = clientOf(t);
+    const key = "key-screen/theme";
+    const long = `${"light ".repeat(100)}end`;
     await client.put(key, long);
     await client.put(`${key}/below`, "");
     await clientOf(t, 2).put(key, "dark");
@@ -190,7 +196,8 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
   });
 
   test("older versions are searched on request, and new ones appear by themselves", async (t) => {
-    const [client, key] = [clientOf(t), "key-screen/counter"];
+    const client = clientOf(t);
+    const key = "key-screen/counter";
     await client.propose(Array.from({ length: 25 }, (_, i) => ({ kind: "set", key, value: `value ${i + 1}.` })));
     const shown = await openConsole(t, cluster.api(1).url, hashOf(key, "history"));
     await shown.press("Search older changes");
@@ -219,7 +226,8 @@ describe("a key's history and replicas in the console", { skip: noBrowser }, () 
   });
 
   test("a read token for a prefix gets every view and the curl command, but no action", async (t) => {
-    const [token, key] = ["a-token-for-some-keys", "team/a/port"];
+    const token = "a-token-for-some-keys";
+    const key = "team/a/port";
     const tokens = [
       { scope: "admin", token: new Secret(adminToken) },
       { scope: "read", prefix: "team/a/", token: new Secret(token) },

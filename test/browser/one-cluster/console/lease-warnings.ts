@@ -66,7 +66,8 @@ describe("writes without a lease in the console", { skip: noBrowser }, () => {
 
   test("undeleting or creating a slot warns that it blocks its semaphore", async (t) => {
     const { apiUrl, client } = await served(t);
-    const [slot, warning] = ["job/.lock/slot/000", "belongs to the lock or semaphore job, and is written without a lease"];
+    const slot = "job/.lock/slot/000";
+    const warning = "belongs to the lock or semaphore job, and is written without a lease";
     const shown = await openConsole(t, apiUrl, "#/changes");
     await shown.sees("Live", "main .card");
     await client.put(slot, "{}");

@@ -38,7 +38,8 @@ function readConfig(file: Buffer): void {
 
 function readSecretFile(variable: string, file: Buffer): void {
   const problems: string[] = [];
-  const [environment, readFile] = [{ [variable]: "file" }, () => file];
+  const environment = { [variable]: "file" };
+  const readFile = () => file;
   readSecrets(
     { environment, file: {}, readFile, secrets: createSecretVariables(environment, readFile, problems) },
     { problems, warnings: [] },

@@ -19,7 +19,8 @@ const { only, quick } = readOptions(import.meta.url, {
 });
 const endings: (() => unknown)[] = [];
 const t = { after: (run: () => unknown) => void endings.push(run) };
-let [targets, findings] = [0, 0];
+let targets = 0;
+let findings = 0;
 /** The longest block of each slow target, in the form of a count, so that the record of a release names the target. */
 const blocks: Record<string, number> = {};
 console.log("longest block   runs  target");

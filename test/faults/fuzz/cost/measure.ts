@@ -6,16 +6,21 @@ export type Cost = { readonly cpuMs: number; readonly blockMs: number; readonly 
 export async function measure<T>(work: () => Promise<T>): Promise<Cost & { readonly result: T }> {
   const profiler = new GCProfiler();
   const before = getHeapStatistics();
-  let [cpuMs, blockMs, externalBytes] = [0, 0, 0];
-  let [lastCpuMs, lastWallMs] = [usedCpuMs(), performance.now()];
+  let cpuMs = 0;
+  let blockMs = 0;
+  let externalBytes = 0;
+  let lastCpuMs = usedCpuMs();
+  let lastWallMs = performance.now();
   const endTurn = () => {
-    const [nowCpuMs, nowWallMs] = [usedCpuMs(), performance.now()];
+    const nowCpuMs = usedCpuMs();
+    const nowWallMs = performance.now();
     // CPU time may include V8's background threads, and wall time other processes. Each is an upper bound on the main thread's time.
     const turnMs = Math.min(nowCpuMs - lastCpuMs, nowWallMs - lastWallMs);
     cpuMs += turnMs;
     blockMs = Math.max(blockMs, turnMs);
     if (turnMs > 1) externalBytes = Math.max(externalBytes, getHeapStatistics().external_memory - before.external_memory);
-    [lastCpuMs, lastWallMs] = [nowCpuMs, nowWallMs];
+    lastCpuMs = nowCpuMs;
+    lastWallMs = nowWallMs;
   };
   let next = setImmediate(function everyTurn() {
     endTurn();

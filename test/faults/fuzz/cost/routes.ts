@@ -154,7 +154,9 @@ function fits(request: Encoded): boolean {
 function exchange(url: string, { method, path, headers, body }: Encoded): ReturnType<Send> {
   return new Promise((resolve) => {
     const outgoing = virtualNetwork.request(url, { method, path, headers }, (response) => {
-      let [outputBytes, start, lines] = [0, "", 0];
+      let outputBytes = 0;
+      let start = "";
+      let lines = 0;
       if (response.headers["content-type"] === "text/event-stream") virtualClock.after(STREAM_MS, () => response.destroy());
       response.on("data", (chunk: Buffer) => {
         outputBytes += chunk.length;

@@ -6,7 +6,8 @@ export async function consulEndedSessions(work: Work, consul: Consul, expiresSes
   const { stack, rng, prefix } = work;
   const written: string[] = [];
   const outlive = async (name: string, end: "expiry" | "revocation" | "destroy") => {
-    const [key, unwritten] = [`${prefix}${name}/written`, `${prefix}${name}/read`];
+    const key = `${prefix}${name}/written`;
+    const unwritten = `${prefix}${name}/read`;
     const id = await consul.createSession({ TTL: "10s", Behavior: "delete" });
     const [{ text }] = await Promise.all([key, unwritten].map((each) => consul.send("PUT", `kv/${each}?acquire=${id}`, "held")));
     let index = 0;

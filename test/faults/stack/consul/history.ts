@@ -17,7 +17,8 @@ export async function consulHistory(work: Work, consul: Consul) {
   const start = createCalls(work);
   const nowNs = () => Math.floor(stack.runtime.nowMs() * 1_000_000);
   const record = async (kind: keyof typeof KINDS, send = consul.send) => {
-    const [startNs, { commands, ...call }] = [nowNs(), start(kind, send)];
+    const startNs = nowNs();
+    const { commands, ...call } = start(kind, send);
     const reply = await call.reply;
     const { status } = reply;
     const result = status === "ok" ? { results: call.resultsOf(reply) } : null;
@@ -56,7 +57,9 @@ function createCalls({ stack, rng, prefix }: Work) {
   return (kind: keyof typeof KINDS, send: Consul["send"]): Call => {
     const [key, second, third] = rng.shuffle(keys) as [string, string, string];
     const last = rng.chance(0.8) ? seen.findLast(({ Key }) => Key === key) : undefined;
-    const [value, index, expected] = [`v${++values}`, last?.ModifyIndex ?? 0, textOf(last)];
+    const value = `v${++values}`;
+    const index = last?.ModifyIndex ?? 0;
+    const expected = textOf(last);
     const cas = { kind: "checkAndSet", key, expectOneOf: [expected], newValue: value } as const;
     switch (kind) {
       case "get":

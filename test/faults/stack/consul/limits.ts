@@ -4,7 +4,8 @@ import type { Work } from "../workload/work.ts";
 import { type Consul, pairsOf, txnBody } from "./client.ts";
 
 export async function consulLimits({ stack, prefix }: Work, consul: Consul) {
-  const [Session, Flags] = [await consul.createSession(), Number.MAX_SAFE_INTEGER];
+  const Session = await consul.createSession();
+  const Flags = Number.MAX_SAFE_INTEGER;
   const entryOf = (name: string, bytes: number) => {
     const Value = Buffer.alloc(bytes, `\xff${name}`, "latin1").toString("base64");
     return { Key: `${prefix}${name}`.padEnd(KEY_BYTES_MAX, "k"), Value, Flags, Session };

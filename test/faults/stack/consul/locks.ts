@@ -81,7 +81,8 @@ function createSessions({ stack, rng, rest }: Work, consul: Consul) {
     holdings,
     renew,
     async open(): Promise<Session> {
-      const [livesUntilMs, delayMs] = [nowMs() + RATE * TTL.livesMs, rng.pick([0, DELAY_MS])];
+      const livesUntilMs = nowMs() + RATE * TTL.livesMs;
+      const delayMs = rng.pick([0, DELAY_MS]);
       const id = await consul.createSession({ TTL: TTL.text, LockDelay: `${delayMs}ms`, Behavior: rng.pick(["release", "delete"]) });
       return { id, delayMs, livesUntilMs, releasedMs: Infinity };
     },

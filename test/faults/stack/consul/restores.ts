@@ -9,7 +9,9 @@ const FLAGS = 42;
 export async function prepareRestores(stack: Stack, gateways: Gateways, rng: Rng, prefix: string) {
   const consul = connectConsul(stack, gateways, rng);
   const eachGateway = gateways.urls.map((url) => connectConsul(stack, { ...gateways, urls: [url] }, rng));
-  const [flagged, locked, expiring] = [`${prefix}flagged`, `${prefix}locked`, `${prefix}expiring`];
+  const flagged = `${prefix}flagged`;
+  const locked = `${prefix}locked`;
+  const expiring = `${prefix}expiring`;
   const [holder, rival] = await Promise.all([consul.createSession(), consul.createSession()]);
   await consul.insist("PUT", `kv/${flagged}?flags=${FLAGS}`, "backed up");
   await consul.insist("PUT", `kv/${locked}?flags=${FLAGS}&acquire=${holder}`, "backed up");

@@ -13,7 +13,8 @@ export function watchHandler(cluster: TortureCluster): Actor {
   const apis = cluster.datacenters.flatMap((datacenter) => ["--api", apiUrl(cluster.place(datacenter))]);
   return async (work) => {
     const { stack } = work;
-    const [key, file] = [`${work.prefix}key`, join(cluster.folder, "handled")];
+    const key = `${work.prefix}key`;
+    const file = join(cluster.folder, "handled");
     writeFileSync(file, "");
     const over = new AbortController();
     const watching = supervise(work, [...apis, "watch", "--key", key], file, over.signal);

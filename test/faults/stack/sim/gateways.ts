@@ -41,7 +41,8 @@ export async function startGateways(world: World, servers: Servers, endpoints: r
 
 async function startProcess(world: World, servers: Servers, endpoints: string[], rng: Rng, access?: Access) {
   const sockets = new Set<Duplex>();
-  let [isAlive, pausedUntilMs] = [true, 0];
+  let isAlive = true;
+  let pausedUntilMs = 0;
   const pausedMs = () => Math.max(0, pausedUntilMs - world.schedule.nowMs());
   const own = (socket: Duplex | null) => {
     if (socket !== null) sockets.add(socket.once("close", () => sockets.delete(socket)));

@@ -62,7 +62,12 @@ export function createSimStack(world: World, shape: Shape): SimStack {
     for (const driver of cluster.drivers) driver.stopped = true;
   };
   return {
-    ...{ runtime, servers, form, bulk: shape.bulk, purgesTombstones: shape.purgesTombstones, cluster: () => cluster },
+    runtime,
+    servers,
+    form,
+    bulk: shape.bulk,
+    purgesTombstones: shape.purgesTombstones,
+    cluster: () => cluster,
     ...faultsOf(world, { servers, datacenterAt, cluster: () => cluster }),
     storage: createStorage(world, () => cluster),
     isPurgeHeldUp: () =>

@@ -26,7 +26,8 @@ export const boundedReads: Actor = async (work) => {
 };
 
 async function readOnce({ stack, rng, prefix }: Work, client: Client, acknowledged: readonly Acknowledged[]): Promise<void> {
-  const [kind, maxAgeMs] = [rng.pick(["get", "list", "count"] as const), rng.pick(BOUNDS_MS)];
+  const kind = rng.pick(["get", "list", "count"] as const);
+  const maxAgeMs = rng.pick(BOUNDS_MS);
   const options = { maxAgeMs, timeoutMs: TIMEOUT_MS };
   const boundMs = stack.runtime.nowMs() - maxAgeMs;
   const due = acknowledged.filter(({ atMs }) => atMs < boundMs);
@@ -47,7 +48,8 @@ async function readOnce({ stack, rng, prefix }: Work, client: Client, acknowledg
     if (cursor === null) check(due, (key) => entries.find((entry) => entry.key === key)?.version ?? 0);
     stack.count(`bounded list: ${cursor === null ? read : "several pages"}`);
   } else {
-    const [count, least] = [await client.count({ prefix, ...options }), new Set(due.map(({ key }) => key)).size];
+    const count = await client.count({ prefix, ...options });
+    const least = new Set(due.map(({ key }) => key)).size;
     if (count < least) violation(`found ${count} keys, but ${least} existed before the bound`);
     stack.count("bounded count");
   }

@@ -82,7 +82,9 @@ function createRecorder({ stack }: Work) {
 async function callOnce(work: Work, client: Client, recorder: Recorder): Promise<void> {
   const { rng, prefix } = work;
   const kind = rng.weighted(KINDS);
-  const [key, value, options] = [`${prefix}${rng.pick(REGISTERS)}`, recorder.value(), shortTimeout(work, 0.1)];
+  const key = `${prefix}${rng.pick(REGISTERS)}`;
+  const value = recorder.value();
+  const options = shortTimeout(work, 0.1);
   const first = ({ results }: ProposalAnswer) => results[0] as Result;
   const written = ({ version }: { version: number }) => ({ ok: true, version });
   switch (kind) {
@@ -112,7 +114,8 @@ async function callOnce(work: Work, client: Client, recorder: Recorder): Promise
     case "add":
       return recorder.write({ kind: "add", key: `${prefix}n`, delta: 1 }, client.add(`${prefix}n`, 1, options).then(first));
     case "addWithin": {
-      const [seats, delta] = [`${prefix}seats`, rng.pick([1, 1, -1])];
+      const seats = `${prefix}seats`;
+      const delta = rng.pick([1, 1, -1]);
       return recorder.write(
         { kind: "add", key: seats, delta, within: [0, 2] },
         client.add(seats, delta, { ...options, min: 0, max: 2 }).then(first),
@@ -135,7 +138,8 @@ type Compound = { readonly work: Work; readonly client: Client; readonly recorde
 /** Calls that are not one command. */
 const compoundCalls = {
   async weakGet({ work, client, recorder, key }: Compound): Promise<void> {
-    const [read, startNs] = [work.rng.pick(["local", "optimistic"] as const), recorder.nowNs()];
+    const read = work.rng.pick(["local", "optimistic"] as const);
+    const startNs = recorder.nowNs();
     const tried = await attempt(client.get(key, { read }));
     if (tried.status === "ok") recorder.add(startNs, { op: "getLocal", key, status: "ok", result: recorder.resultOf(tried.value) });
   },

@@ -84,7 +84,9 @@ const keysWithTtl: Actor = async (work) => {
   const refused: string[] = [];
   for (let round = 0; await work.rest(1_500); round++) {
     // In the simulator 6 s is a long TTL, whose count is stored.
-    const [key, ttlMs, client] = [`${prefix}${round}`, rng.pick([2_000, 6_000]), work.client()];
+    const key = `${prefix}${round}`;
+    const ttlMs = rng.pick([2_000, 6_000]);
+    const client = work.client();
     const options = rng.chance(0.5) ? { ttlMs, idempotencyKey: key } : { ttlMs };
     const put = (by: Client) => attempt(by.put(key, "v", { ...options, ...shortTimeout(work, 0.3) }));
     let sinceStartMs = stack.runtime.stopwatch();
@@ -142,7 +144,8 @@ const keysForAWeek: Actor = async (work) => {
   while (await work.rest(1_000)) {
     // The first key is never written again, so that its count spans all faults.
     const number = rng.between(0, 2);
-    const [key, client] = [`${work.prefix}week/${number}`, work.client()];
+    const key = `${work.prefix}week/${number}`;
+    const client = work.client();
     if (!keys.has(key) || (number > 0 && rng.chance(0.3))) {
       const passedMs = stack.runtime.stopwatch();
       const written = await attempt(client.put(key, "v", { ttlMs: WEEK_MS }));

@@ -33,7 +33,8 @@ export function contenders(holdings: Holdings, name: string): Actor {
 export function brokenLocks(holdings: Holdings): Actor {
   return async (work) => {
     const { stack, rng, stopped } = work;
-    const [holder, operator] = [work.client(), work.client()];
+    const holder = work.client();
+    const operator = work.client();
     for (let round = 0; await work.rest(1_500); round++) {
       const name = `${work.prefix}${round}`;
       const elect = async (client: Client, value: string) => {

@@ -65,9 +65,11 @@ async function moveFolder(work: Work, { prefix, moved, isAtomic }: Folder): Prom
 }
 
 async function append(work: Work, { prefix, items }: Folder, writer: number): Promise<void> {
-  const [client, { rng }] = [work.client(), work];
+  const client = work.client();
+  const { rng } = work;
   for (let write = 0; write < 3 && (await work.rest(200)); write++) {
-    const [key, item] = [`${prefix}${rng.chance(0.05) ? "to" : "from"}/k${rng.between(0, WRITTEN_KEYS - 1)}`, `${writer}.${write}`];
+    const key = `${prefix}${rng.chance(0.05) ? "to" : "from"}/k${rng.between(0, WRITTEN_KEYS - 1)}`;
+    const item = `${writer}.${write}`;
     const read = await attempt(client.get(key));
     if (read.status !== "ok") continue;
     const value = read.value === null ? item : `${read.value.value} ${item}`;

@@ -8,7 +8,8 @@ export const outcomes: Actor = async (work) => {
   while (await work.rest(1_500)) {
     const client = work.client();
     for (let left = rng.between(3, 8); left > 0; left--) {
-      const [key, options] = [`${prefix}${statuses.size}`, shortTimeout(work, 0.5)];
+      const key = `${prefix}${statuses.size}`;
+      const options = shortTimeout(work, 0.5);
       statuses.set(key, null);
       const call: Promise<unknown> = rng.chance(0.5) ? client.put(key, "1", options) : client.add(key, 1, options);
       calls.push(attempt(call).then(({ status }) => void statuses.set(key, status)));

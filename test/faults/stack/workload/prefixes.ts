@@ -29,10 +29,8 @@ export const prefixes: Actor = async (work) => {
 async function clearAndFill(work: Work, client: Client, prefix: string): Promise<readonly string[] | null> {
   const fill = async (keys: readonly string[]) =>
     (await attempt(client.propose(keys.map((key) => ({ kind: "set", key, value: "x" }))))).status;
-  const [before, after] = [
-    [`${prefix}a`, `${prefix}b`],
-    [`${prefix}b`, `${prefix}c`],
-  ];
+  const before = [`${prefix}a`, `${prefix}b`];
+  const after = [`${prefix}b`, `${prefix}c`];
   if ((await fill(before)) !== "ok") return null;
   const deleted = await attempt(client.deletePrefix(prefix, shortTimeout(work, 0.1)));
   work.stack.count(`deletePrefix: ${deleted.status}`);

@@ -26,7 +26,8 @@ async function transferAndMove(work: Work, prefix: string): Promise<void> {
     stack.count(`${what}: ${tried.status === "ok" && !tried.value.results[0].ok ? "check failed" : tried.status}`);
   };
   while (await work.rest(1_000)) {
-    const [[payer, payee], delta] = [rng.shuffle([...accounts]), rng.between(1, 1_000)];
+    const [payer, payee] = rng.shuffle([...accounts]);
+    const delta = rng.between(1, 1_000);
     const [to, from] = places.reverse();
     const transfer = [
       { kind: "add", key: payer, delta: -delta },

@@ -23,7 +23,8 @@ export const undeletes: Actor = async (work) => {
 };
 
 async function deleteAndUndelete(work: Work, prefix: string): Promise<Record<string, readonly (string | undefined)[]>> {
-  const [client, rival] = [work.client(), work.client()];
+  const client = work.client();
+  const rival = work.client();
   const [plain, rewritten, redeleted, leased] = NAMES.map((name) => prefix + name);
   const prepare = async () => {
     await client.propose(["first", "last"].flatMap((value) => [plain, rewritten, redeleted].map((key) => ({ kind: "set", key, value }))));

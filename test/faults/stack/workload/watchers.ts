@@ -69,7 +69,8 @@ function follow(work: Work, client: Client, signal: AbortSignal) {
       for (const [key, entry] of listed) state.set(key, entry);
       return;
     }
-    const [key, { previous, version }] = [data.key as string, data];
+    const key = data.key as string;
+    const { previous, version } = data;
     // A purge has no event, and the key's next version is then above the floor.
     if (stack.purgesTombstones && streamed.get(key)?.value === null && !previous?.version) streamed.delete(key);
     const last = streamed.get(key);
@@ -95,7 +96,8 @@ async function keepCache(work: Work, acks: readonly Ack[], signal: AbortSignal):
     return client.cache(work.prefix, { signal });
   });
   while (await work.rest(200)) {
-    const [nowMs, ageMs] = [stack.runtime.nowMs(), cache.ageMs()];
+    const nowMs = stack.runtime.nowMs();
+    const ageMs = cache.ageMs();
     const due = acks.findLast(({ atMs }) => nowMs - atMs > ageMs * (1 + AGE.drift) + AGE.slackMs);
     if (due === undefined) continue;
     stack.count("cache: checked");

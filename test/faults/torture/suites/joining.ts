@@ -127,7 +127,10 @@ function watch(run: Run, number: number) {
   redis.on("error", () => undefined);
   const keys = run.param("keys");
   const memory = { worker: { half: 0, most: 0 }, server: { half: 0, most: 0 } };
-  let [copied, fell, firstMs, lastMs] = [0, 0, 0, 0];
+  let copied = 0;
+  let fell = 0;
+  let firstMs = 0;
+  let lastMs = 0;
   let isOver = false;
   const look = async () => {
     while (!isOver) {
