@@ -1,7 +1,7 @@
 /** One planted bug, as text replacements in the shipped files. */
 export type Mutant = {
   readonly name: string;
-  /** Each `from` occurs in its file exactly once. */
+  /** Each `from` occurs in its file exactly once, whatever the white space. */
   readonly edits: readonly { readonly file: string; readonly from: string; readonly to: string }[];
   /** The tests that should catch it. One failure is enough. The simulator runs after them. */
   readonly tests: readonly TestRef[];

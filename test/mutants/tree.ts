@@ -31,11 +31,21 @@ const COPIED = [
   "tsconfig.json",
 ];
 
+/** Matches the code wherever the formatter breaks its lines, with the trailing commas that it then adds. */
+function anyLayoutOf(code: string): RegExp {
+  const tokens = code.replaceAll(/,(?=\s*[)\]}])/g, "").match(/\w+|\S/g) ?? [];
+  const patterns = tokens.map((token, index) => {
+    const gap = ")]}".includes(token) ? ",?\\s*" : "\\s*";
+    return (index === 0 ? "" : gap) + token.replace(/\W/, "\\$&");
+  });
+  return new RegExp(patterns.join(""));
+}
+
 /** The changed files, by name. @throws Error where a text to be replaced is not there exactly once */
 export function mutate({ name, edits }: Mutant): ReadonlyMap<string, string> {
   const texts = new Map<string, string>();
   for (const { file, from, to } of edits) {
-    const parts = (texts.get(file) ?? readFileSync(join(root, file), "utf8")).split(from);
+    const parts = (texts.get(file) ?? readFileSync(join(root, file), "utf8")).split(anyLayoutOf(from));
     if (parts.length !== 2) throw new Error(`"${name}": ${file} has ${parts.length - 1} times: ${from}`);
     texts.set(file, parts.join(to));
   }
